@@ -110,6 +110,26 @@ export const TASKS = {
     'cannot use the server of its `replicaof`',
     'remove the cause; it tries again by itself',
   ],
+  'replica-refused': [
+    { ...LASTING, quietMs: 15_000 },
+    'refuses a replica',
+    'remove the cause; the replica tries again by itself',
+  ],
+  'former-cluster': [
+    REPEATING,
+    'is expected to be a member of another cluster',
+    'if it has lost its data, stop it, move its directory `kvraft` away, and start it with `replicaof` and the address of a member',
+  ],
+  'replica-files': [
+    LASTING_ERROR,
+    'may have loaded older data than a replica has',
+    "the replica's log names the two choices",
+  ],
+  'lost-writes': [
+    LASTING_ERROR,
+    'may have lost acknowledged writes',
+    'check the data of the application (docs/redis-replicas.md#a-lost-volume); this message stays until the server restarts',
+  ],
   'redis-settings': [
     LASTING_ERROR,
     'cannot apply the users and settings of its configuration to the cluster',

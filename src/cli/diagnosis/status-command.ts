@@ -8,6 +8,7 @@ import { factsOf } from '../../server/status/facts.ts';
 import { assignsVotes, unreachableLeader, type KnownAddress } from '../../server/status/member-status.ts';
 import { describeCurrentTolerance } from '../../server/status/resilience.ts';
 import type { Observation, ServerStatus } from '../../server/status/status.ts';
+import { SEEKING } from '../../server/status/subsystems/replication.ts';
 import type { ServerOptions } from '../connection/servers.ts';
 import { noteBackupLocation } from '../backup/own-backup.ts';
 import { findConfig, findContext } from '../connection/contexts.ts';
@@ -153,7 +154,14 @@ const formatProblem = ({ code, severity, summary, nextStep }: Problem): string =
 const listens = ({ listeners }: ServerStatus): string =>
   listeners.map(({ name, port }) => `${name}:${port}`).join(' ');
 
-function roleOf({ id, role, voters }: ServerStatus, places: readonly KnownAddress[]): string {
+/** Several servers of `replicaof` can share a host, and their ids are in no file of the operator's. */
+function announcedPorts(id: number, places: readonly KnownAddress[]): string {
+  const { at, voting } = places.find((place) => place.id === id) ?? {};
+  return voting === undefined ? '' : (at?.clients.join(' ') ?? '');
+}
+
+function roleOf({ id, role, voters, waiting }: ServerStatus, places: readonly KnownAddress[]): string {
+  if (waiting === SEEKING) return 'waiting';
   const { copy, voting } = places.find((place) => place.id === id) ?? {};
   if (voting !== undefined) return voters.includes(id) ? role : 'spare';
   return copy === true ? 'copy' : role;
@@ -184,7 +192,19 @@ function formatStatus(rows: readonly StatusRow[], hosts: Hosts): string {
             hostOf(row, hosts),
             listens(row),
           ]
-        : [row.id, row.refused ? 'refused' : 'down', '', '', '', '', '', '', '', hostOf(row, hosts), ''],
+        : [
+            row.id,
+            row.refused ? 'refused' : 'down',
+            '',
+            '',
+            '',
+            '',
+            '',
+            '',
+            '',
+            hostOf(row, hosts),
+            announcedPorts(row.id, places),
+          ],
     ),
   ];
   return formatTable(table);

@@ -216,7 +216,7 @@ export class Saves implements Snapshots {
     // Redis would keep this file current, so a backup job may copy it without sending a command.
     logger.ignoring(
       'appendonly',
-      'every write is on disk, but only saves and BGREWRITEAOF update the append-only file: let a backup job send SAVE, and copy the snapshot',
+      'appendonly: every write is on disk, but only saves and BGREWRITEAOF update the append-only file: let a backup job send SAVE, and copy the snapshot',
     );
   }
 

@@ -84,6 +84,8 @@ export class Volume {
   readonly singleFile: string;
   readonly tokenFile: string;
   readonly secretFile: string;
+  /** The path of the data that this process has given up for a cluster, or null. */
+  abandonedData: string | null = null;
   #member: MemberRecord;
   /** The files at the last comparison, so that a changed one is not read again for each save that it prevents. */
   #compared: readonly Fingerprint[] = [];
@@ -124,13 +126,12 @@ export class Volume {
     this.#member = member;
   }
 
-  /** Removes the data of a stopped server, and all that describes it. Returns its new path if it `keeps` it. */
-  clearData(keeps: boolean): string | null {
-    const path = keeps && existsSync(this.#data) ? this.#moveData() : null;
+  /** Removes the data of a stopped server, and all that describes it. If it `keeps` the data, that becomes `abandonedData`. */
+  clearData(keeps: boolean): void {
+    if (keeps && existsSync(this.#data)) this.abandonedData = this.#moveData();
     for (const each of [this.#data, this.#path('users.json')]) rmSync(each, { recursive: true, force: true });
     for (const mark of ['loading', 'unchanged', 'nosave'] as const) this.unmark(mark);
     nodeVfs.syncDirectory(this.volume);
-    return path;
   }
 
   /** Makes the next start of a volume without data a first one. */

@@ -18,7 +18,6 @@ import {
   type TransportHandler,
 } from './transport.ts';
 import { CloneCheck, type Incumbent, type RefusedClone } from './clone-check.ts';
-import { startsHello } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
 import { MessageEncoder } from './peer-codec.ts';
 import { Acceptor } from './tcp-acceptor.ts';
@@ -113,15 +112,14 @@ export class TcpTransport implements Transport {
     });
   }
 
-  /** Takes over a connection that another port has accepted, if its first bytes are those of the peer protocol. */
-  readonly adopt = (socket: Socket, first: Buffer): boolean => {
-    if (this.#acceptor === null || this.#closed || !startsHello(first)) return false;
+  /** Takes over a connection that another port has accepted, with the input that this has read. */
+  adopt(socket: Socket, first: Buffer): void {
+    if (this.#acceptor === null || this.#closed) return void socket.destroy();
     socket.allowHalfOpen = false;
     socket.setKeepAlive(true, socketOptions.keepAliveInitialDelay);
     this.#acceptor.onSocket(socket, true);
     socket.emit('data', first);
-    return true;
-  };
+  }
 
   /** The listening port, or 0 until `listen` completes. */
   get port(): number {

@@ -72,6 +72,15 @@ export class Directory {
       if (!known.some(({ host, logPort }) => host === endpoints.host && logPort === endpoints.logPort))
         addresses?.set(id, [...known, endpoints]);
     }
+    // A former member can have had this server's address.
+    const own = addressBook?.assignsVotes === true ? addressBook.own : undefined;
+    const isOwn = ({ host, logPort }: ServerEndpoints): boolean =>
+      host === own?.host && logPort === own.logPort;
+    for (const [id, all] of addresses ?? [])
+      addresses?.set(
+        id,
+        all.filter((each) => !isOwn(each)),
+      );
     return peersOf(config, keys, addresses);
   }
 

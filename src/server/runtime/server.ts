@@ -28,6 +28,7 @@ import type { ClusterConfig, ServerConfig } from '../config/config.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
 import { membersOf, type ServerDescription } from '../status/description.ts';
 import { assert } from '../../base/assert.ts';
+import { startsHello } from '../../replication/net/handshake.ts';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { Divert } from '../listeners/socket-stream.ts';
 import { memberViewOf, type Announcing, type MemberView, type ServerAt } from '../members/announcing.ts';
@@ -601,7 +602,16 @@ export class Server implements OpenServer {
     applyLocalSettings(settings, this.#service);
     this.#snapshots = snapshots;
     this.#replication = settings.replication;
-    const adopt: Divert = (socket, first) => this.#isAnnounced && this.#transport.adopt(socket, first);
+    const adopt: Divert = (socket, first) => {
+      if (!startsHello(first)) return false;
+      // The leader connects to a joining server while that still runs its placeholder.
+      if (this.#isAnnounced) this.#transport.adopt(socket, first);
+      else {
+        settings.replication.noteStranger(socket.remoteAddress ?? '');
+        socket.destroy();
+      }
+      return true;
+    };
     await this.#listeners.addRedis(settings, { snapshots, adopt });
   }
 

@@ -1,7 +1,7 @@
 /** Answers the requests of other servers. The Redis port has checked that the caller is allowed to join. */
 import { withoutMapping } from '../../../base/loopback.ts';
 import { poll } from '../../../base/retry.ts';
-import { invalid } from '../../../common/errors.ts';
+import { invalid, messageOf } from '../../../common/errors.ts';
 import { supports } from '../../../common/releases.ts';
 import type { ServerEndpoints } from '../../../replication/net/server-address.ts';
 import { addressText } from '../../../replication/net/tcp-sockets.ts';
@@ -44,14 +44,22 @@ export class Answers {
         });
       }
       case 'join':
-        return reply(await this.#invite(request.endpoints, contact));
+        return reply(
+          await this.#invite(request.endpoints, contact).catch((error: unknown) => {
+            const replica = `${request.endpoints.host}:${request.endpoints.logPort}`;
+            logger.failed(
+              'replica-refused',
+              `the replica at ${replica} got this reason: ${messageOf(error)}`,
+            );
+            throw error;
+          }),
+        );
       case 'claim':
         return reply(this.#accept(request.serverId, request.invitation, contact));
       case 'refuse':
-        logger.ignoring(
-          `replica ${request.host}`,
-          `the replica at ${request.host} has not joined: ${request.reason}`,
-        );
+        logger.failed('replica-files', `the replica at ${request.host} has not joined: ${request.reason}`, {
+          step: request.host.slice(0, 255),
+        });
         return reply({});
     }
   }
@@ -78,7 +86,7 @@ export class Answers {
       void member.recover();
       throw invalid('it is restarting');
     }
-    logger.applied(`replica ${host}`);
+    logger.succeeded('replica-files', { step: host });
     member.noteHost(withoutMapping(contact.localHost));
     if (member.record.stage === 'alone') {
       volume.updateMember({ stage: 'member', clusterId: member.standing.clusterId });

@@ -61,7 +61,7 @@ const causeOf = (error: unknown): string =>
 
 function explain(cause: string, { user, password, tls }: Credentials): string {
   if (/^(WRONGPASS|ERR invalid password)/.test(cause))
-    return `it rejects masterauth for the user ${user || 'default'}: correct masterauth or masteruser`;
+    return `it rejects masterauth for the user ${user || 'default'}: correct masterauth or masteruser, or if you are changing that password, restart the server without replicaof with it`;
   if (cause.startsWith('NOAUTH') && password === '') return 'it requires a password: set masterauth';
   if (/^ERR (Unrecognized REPLCONF option|unknown command)/.test(cause))
     return 'it runs Redis or an earlier version of kvraft: change its image too';

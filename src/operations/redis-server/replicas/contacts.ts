@@ -14,6 +14,8 @@ import { differences } from './shared-config.ts';
 
 /** The old address of a container drops all packets, so another attempt begins after this time. */
 const OVERLAP_MS = 1_000;
+/** While no member is missing, a contact that fails is repeated this seldom, as during a change of `masterauth`. */
+const CONFIRM_EVERY_MS = 10_000;
 /** By then, the cluster has recorded every new address. */
 const SUGGESTED_MS = 10_000;
 
@@ -32,6 +34,7 @@ export class Contacts {
   #learned: readonly ServerAt[];
   #troubledMs = nodeClock.monotonicMs();
   #claimedMs: number | null = null;
+  #failedMs = -Infinity;
 
   constructor(member: LocalMember) {
     this.#member = member;
@@ -55,6 +58,9 @@ export class Contacts {
     for (const target of targets) {
       const address = addressText(target);
       if (nowMs - (this.#attempts.get(address) ?? -Infinity) < OVERLAP_MS) continue;
+      const isUrgent =
+        !view.hasLeader || (target.serverId !== null && !view.connected.includes(target.serverId));
+      if (!isUrgent && nowMs - this.#failedMs < CONFIRM_EVERY_MS) continue;
       this.#attempts.set(address, nowMs);
       void this.#attempt(target).finally(() => {
         if (this.#attempts.get(address) === nowMs) this.#attempts.delete(address);
@@ -92,6 +98,7 @@ export class Contacts {
       logger.succeeded('replicaof', instance);
     } catch (error) {
       if (this.#member.isOver) return;
+      if (target.isPrimary) this.#failedMs = nodeClock.monotonicMs();
       // The status reports a member that is down.
       const isAbsent = error instanceof KvraftError && error.retryable;
       if (!target.isPrimary || (isAbsent && server.view().hasLeader)) logger.succeeded('replicaof', instance);
@@ -138,7 +145,7 @@ export class Contacts {
     if (names.length === 0) return logger.applied('replicated settings');
     logger.ignoring(
       'replicated settings',
-      `ignoring ${names.join(', ')} of this server, because the primary's configuration applies to the whole cluster: give all servers the same`,
+      `ignoring ${names.join(', ')} of this server, because the configuration of ${addressText(target)} applies to the whole cluster: give all servers the same`,
     );
   }
 

@@ -175,7 +175,7 @@ export class LocalMember {
       'this server had the only copy of the data that was available, and has become the only voter';
     if (hadVote) logger.warn({}, message);
     else
-      logger.ignoring('recovery', `${message}; it had no vote, so it can lack the last acknowledged writes`);
+      logger.failed('lost-writes', `${message}; it had no vote, so it can lack the last acknowledged writes`);
   }
 
   /** Refuses data commands from now on, and starts again without its data, which it `keeps` in an archive. */

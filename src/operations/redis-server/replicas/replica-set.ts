@@ -1,5 +1,6 @@
 /** Keeps one run of the server in its cluster, and is what its Redis ports ask about that (docs/adr/0083-replicaof-joins-a-cluster.md). */
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
+import { withoutMapping } from '../../../base/loopback.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
 import { pause, poll, repeat } from '../../../base/retry.ts';
 import { messageOf } from '../../../common/errors.ts';
@@ -97,6 +98,16 @@ export class ReplicaSet implements Replication {
       : '';
   }
 
+  noteRefusal(reason: string): void {
+    this.#parts.logger.failed('replica-refused', reason);
+  }
+
+  noteStranger(host: string): void {
+    if (this.#member.record.stage !== 'alone') return;
+    const message = `the server at ${withoutMapping(host)} expects a member of its cluster at this address, but this server is not one`;
+    this.#parts.logger.failed('former-cluster', message);
+  }
+
   answer(request: string, contact: Contact): Promise<string> {
     return this.#answers.answer(request, contact);
   }
@@ -109,6 +120,13 @@ export class ReplicaSet implements Replication {
   /** `configure` gives the cluster this server's users and settings. It is null if they are applied already. */
   start(configure: (() => Promise<void>) | null): void {
     const { signal } = this.#member.ended;
+    const { volume, logger } = this.#parts;
+    // The failures of a run end with it, and joining takes two more.
+    if (volume.abandonedData !== null)
+      logger.failed(
+        'lost-writes',
+        `this server has given up its data for that of another cluster, which can lack its writes: they are in ${volume.abandonedData}`,
+      );
     let delayMs = 0;
     const tick = async (): Promise<void> => void (delayMs = await this.#tick());
     repeat(tick, { delayMs: () => delayMs, signal, ref: false }).catch(this.#parts.onFatal);
@@ -221,7 +239,7 @@ export class ReplicaSet implements Replication {
     if (member.record.stage !== 'member' || !server.view().hasLeader) return false;
     if (!this.settings.isPrimary && !isEdited(this.settings, member.record.settings)) return true;
     try {
-      if (!this.settings.isPrimary && !(await this.#isUnanimous())) return false;
+      if (!(await this.#isUnanimous())) return false;
       await configure();
       member.remember({ settings: this.settings.digests });
       logger.succeeded('redis-settings');
@@ -252,7 +270,9 @@ export class ReplicaSet implements Replication {
     else
       logger.ignoring(
         'edited settings',
-        'the edited users and settings of this server apply when the primary has them too, or if all servers have a replicaof, when all have them',
+        this.settings.isPrimary
+          ? 'the users and settings of this server do not apply, because another server without replicaof has different ones: give one of them a replicaof, or both the same configuration'
+          : 'the edited users and settings of this server do not apply yet: give the server without replicaof the same, and restart it. If every server has a replicaof, they apply when all have them',
       );
     return counts;
   }

@@ -29,11 +29,12 @@ export function settingsReportOf(translation: Translation, users: ConfiguredUser
 export const differences = (own: SettingsReport, other: SettingsReport): string[] =>
   Object.keys(own.digests).filter((name) => (other.digests[name] ?? own.digests[name]) !== own.digests[name]);
 
-/** Whether a replica's edited configuration is that of the primary, or without one, of all members. `others` has null for a member that does not respond. */
-export const isUnanimous = (own: SettingsReport, others: readonly (SettingsReport | null)[]): boolean =>
-  (others.some((other) => other?.isPrimary) ? others.filter((other) => other?.isPrimary) : others).every(
-    (other) => other !== null && differences(own, other).length === 0,
-  );
+/** Whether all primaries agree with a configuration, or without any, all members. `others` has null for a member that does not respond. */
+export function isUnanimous(own: SettingsReport, others: readonly (SettingsReport | null)[]): boolean {
+  const primaries = others.filter((other) => other?.isPrimary);
+  const deciding = own.isPrimary || primaries.length > 0 ? primaries : others;
+  return deciding.every((other) => other !== null && differences(own, other).length === 0);
+}
 
 export const isEdited = (own: SettingsReport, earlier: SettingsReport['digests'] | undefined): boolean =>
   !isDeepStrictEqual(own.digests, earlier);

@@ -1,7 +1,7 @@
 /** Changes the volume of a stopped server for its next stage. Each step can be repeated after a crash. */
+import type { Logger } from '../../../base/logger.ts';
 import { PRIVATE_FILE } from '../../../base/private-files.ts';
 import { replaceFile } from '../../../base/replace-file.ts';
-import type { FailureLog } from '../../../common/failure-log.ts';
 import { invalid } from '../syntax.ts';
 import type { Translation } from '../translate.ts';
 import type { Volume } from '../volume.ts';
@@ -11,7 +11,7 @@ import type { Invitation } from './messages.ts';
 const NO_MEMBER = { clusterId: undefined, joins: undefined, addresses: undefined } as const;
 
 /** Precedes every start. Throws if a server with data of its own has been given a `replicaof`. */
-export function prepareVolume(volume: Volume, { replication }: Translation, logger: FailureLog): void {
+export function prepareVolume(volume: Volume, { replication }: Translation, logger: Logger): void {
   const { stage, invitation, follows } = volume.member;
   const hasPrimary = replication.primary !== null;
   if (hasPrimary && volume.has('loading')) volume.discardLoad();
@@ -22,14 +22,14 @@ export function prepareVolume(volume: Volume, { replication }: Translation, logg
     );
   const isEmpty = hasPrimary && (stage === 'alone' || (stage === 'member' && !volume.isLoaded));
   if (stage !== 'leaving' && stage !== 'waiting' && !isEmpty) return;
-  const path = volume.clearData(stage === 'leaving');
-  if (path !== null)
-    logger.ignoring(
-      'replaced data',
-      `this server has given up its data for that of another cluster, which can lack its writes: they are in ${path}. See docs/redis-replicas.md#a-lost-volume`,
+  volume.clearData(stage === 'leaving');
+  if (hasPrimary || invitation !== undefined || follows !== undefined) {
+    logger.info(
+      {},
+      'starting an empty cluster of one, which only answers probes until this server has joined the real one',
     );
-  if (hasPrimary || invitation !== undefined || follows !== undefined)
     return volume.updateMember({ ...NO_MEMBER, stage: 'waiting' });
+  }
   // Without its `replicaof`, a server that has never joined is a primary.
   volume.forgetSync();
   volume.updateMember({ ...NO_MEMBER, stage: 'alone', host: undefined, replaces: [] });

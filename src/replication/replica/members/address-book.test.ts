@@ -125,3 +125,18 @@ test('recorded members are peers only until the state has addresses', () => {
   addressBook.apply({ record: 'servers', entries: { 0: { at: at('a') }, 1: { at: at('b') } } });
   assert.deepEqual([...addressBook.addresses.keys()], [0, 1]);
 });
+
+test('where the leader assigns the votes, an address belongs to the server that has announced it last', () => {
+  const addressBook = new AddressBook(new MemoryStorage(), configured());
+  const voting = { replicasMin: 0 };
+  addressBook.apply({
+    record: 'servers',
+    entries: { 1: { at: at('b'), voting }, 2: { at: null, to: at('b'), voting } },
+  });
+  const both = () => [1, 2].map((server) => hosts(addressBook.addressesOf(server)));
+  addressBook.hear(memberId(1, 1), { ...at('b'), isReplicated: true });
+  addressBook.hear(memberId(2, 1), { ...at('b'), isReplicated: true });
+  assert.deepEqual(both(), [[], ['b']]);
+  addressBook.hear(memberId(1, 1), { ...at('b'), isReplicated: true });
+  assert.deepEqual(both(), [['b'], []]);
+});

@@ -138,7 +138,15 @@ export class AddressBook {
     for (const [member, endpoints] of this.#heard)
       if (serverOf(member) === server && (endpoints.isReplicated || this.#mayHaveMoves)) add(endpoints);
     if (entry === undefined || this.#changed.has(server)) add(this.#configured.get(server));
-    return addresses;
+    return this.assignsVotes
+      ? addresses.filter((each) => (this.#ownerOf(each) ?? server) === server)
+      : addresses;
+  }
+
+  /** The server that has announced an address last. A container passes its address on to one with another id. */
+  #ownerOf(endpoints: ServerEndpoints): number | undefined {
+    const [member] = [...this.#heard].findLast(([, each]) => isSameEndpoints(each, endpoints)) ?? [];
+    return member === undefined ? undefined : serverOf(member);
   }
 
   /** Reloads the addresses from the state after a snapshot is installed. */
@@ -201,10 +209,12 @@ export class AddressBook {
    */
   hear(member: MemberId, endpoints: OwnAddress): void {
     const before = this.addressesOf(serverOf(member));
+    // The order of the map shows who has announced an address last.
+    if (this.assignsVotes) this.#heard.delete(member);
     this.#heard.set(member, endpoints);
     const now = this.addressesOf(serverOf(member));
     const isKnown = (each: ServerEndpoints): boolean => before.some((known) => isSameEndpoints(known, each));
-    if (now.length !== before.length || !now.every(isKnown)) this.onChange();
+    if (this.assignsVotes || now.length !== before.length || !now.every(isKnown)) this.onChange();
   }
 
   #forget(server: number): void {

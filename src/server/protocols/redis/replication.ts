@@ -35,6 +35,10 @@ export interface Replication {
   readonly settings: SettingsReport;
   /** For CONFIG GET. */
   readonly parameters: Readonly<Record<string, string | number>>;
+  /** Reports that a server's user is not allowed to join. */
+  noteRefusal(reason: string): void;
+  /** Reports that a server has tried the peer protocol, although this one has no other members. */
+  noteStranger(host: string): void;
   /** Answers the request of another server. Rejects with a `KvraftError`. */
   answer(request: string, contact: Contact): Promise<string>;
 }

@@ -159,7 +159,8 @@ export const problems = {
       groupBy(running, ({ ignoredSettings = [] }) => ignoredSettings).map(([text, servers]) => ({
         servers: idsOf(servers),
         summary: `${listed('server', idsOf(servers))}: ${text}`,
-        nextStep: 'if you do not need the setting, remove it; the notice ends with the next restart',
+        nextStep:
+          'follow the advice in the message, if you need the usual effect; the notice lasts as long as the setting',
       })),
   },
 } satisfies Problems<Status>;

@@ -51,7 +51,7 @@ export const problems = {
         summary: `server ${id} holds the only copy of the data`,
         nextStep: isOfSecureCluster(server)
           ? `add two servers, each with ${command('member add <id> <host>')}`
-          : `add servers and a backup with ${command('adopt <hosts>')}`,
+          : `add servers and a backup with ${command('adopt <hosts>')}, or for a redis-server, start two more with replicaof`,
       };
     }),
   },

@@ -20,7 +20,7 @@ import { diskStep, hasStalledDisk, type HealthFields } from './health.ts';
 import { hasLostData, type IntegrityFields } from './integrity.ts';
 import { hasExpiredCertificate } from './tls.ts';
 
-const SEEKING = 'to join the cluster of its primary';
+export const SEEKING = 'to join the cluster of its primary';
 
 export const fields: Fields<ReplicationFields> = {
   id: { read: (_, current) => current.serverId, othersSee: all },

@@ -20,10 +20,11 @@ export function answerContact(client: RedisClient, replication: Replication, req
   const { principal, userName } = client;
   if (!isFullAdministrator(client) && !replication.users.includes(decodeUtf8(userName))) {
     principal.wasDenied('permission', { command: 'replconf' });
-    return error(
-      `ERR the user ${userName} is not an administrator, and a replica can change every key and user: set masteruser to a ` +
-        `user with all commands on all keys, or list ${userName} in KVRAFT_REPLICA_USERS on the primary`,
-    );
+    const reason =
+      `the user ${userName} is not an administrator, and a replica can change every key and user: set masteruser to a ` +
+      `user with all commands on all keys, or list ${userName} in KVRAFT_REPLICA_USERS on the primary`;
+    replication.noteRefusal(decodeUtf8(reason));
+    return error(`ERR ${reason}`);
   }
   const { localAddress = '', isEncrypted = false } = principal.peer;
   const { guard } = principal;
