@@ -42,7 +42,10 @@ export async function untilReply(member: Member, lines: string, expected: string
   let reply = '';
   const check = async (): Promise<boolean> => {
     reply = String(await askMember(member, lines));
-    return member.process.exit !== null || (typeof expected === 'string' ? reply === expected : expected.test(reply));
+    return (
+      member.process.exit !== null ||
+      (typeof expected === 'string' ? reply === expected : expected.test(reply))
+    );
   };
   const hasReply = await until(lines, check, PATIENCE_MS / 3).then(
     () => member.process.exit === null,

@@ -45,7 +45,9 @@ function adviceFor(failure: string): string {
   if (/^(NOAUTH|WRONGPASS|ERR invalid password)/.test(failure))
     return '; check sentinel auth-pass and auth-user';
   if (failure.startsWith('NOPERM')) return '; the user of sentinel auth-user needs this command';
-  return /ECONNRESET|SSL|TLS|certificate/.test(failure) ? '; check tls-replication and the TLS files' : '';
+  return /ECONNRESET|SSL|TLS|certificate/.test(failure)
+    ? '; if this lasts, check tls-replication and the TLS files'
+    : '';
 }
 
 /** Servers are identified by `ip:port`. Times are monotonic. */

@@ -52,8 +52,8 @@ interface SavesParts {
   readonly server: Pick<RunningServer, 'version' | 'redisHost'>;
   readonly clock: Clock;
   readonly logger: FailureLog;
-  /** False on a replica, whose files change only on request. */
-  readonly isAutomatic?: boolean;
+  /** Returns false on a replica whose primary saves. Its files then change only on request. */
+  readonly isAutomatic?: () => boolean;
   /** Stops the process. */
   readonly onShutdown: (mode: SaveAtStop) => void;
 }
@@ -200,7 +200,7 @@ export class Saves implements Snapshots {
   }
 
   get #appliedRules(): readonly SaveRule[] {
-    if (this.#parts.isAutomatic === false) return [];
+    if (this.#parts.isAutomatic?.() === false) return [];
     return this.#rules.length === 0 && this.#isAppendOnly ? APPEND_ONLY_RULES : this.#rules;
   }
 

@@ -243,7 +243,7 @@ export async function startRun(parts: RunParts): Promise<Run> {
     // The other members can reach a server only at its Redis port, so it cannot wait for them before it opens that.
     const isAlone = !isMember || plan !== null;
     if (isAlone) await configure(plan);
-    const isAutomatic = translation.replication.primary === null && volume.member.stage !== 'waiting';
+    const isAutomatic = (): boolean => replicas.savesByRule;
     saves = new Saves({ volume, translation, server, clock: nodeClock, logger, isAutomatic, onShutdown });
     const canHaveReplicas = !isLocal(settings) && !(settings.isProtected && configured.wasDefaultOpen);
     const { loaded, foundedAtMs = 0 } = volume.record;

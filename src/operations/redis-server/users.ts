@@ -62,6 +62,8 @@ async function declare(
 
 async function setOperator({ server, volume }: UserParts, access: AccessManager): Promise<void> {
   const token = tokenIn(volume.tokenFile);
+  // Commands must not use a placeholder, whose data the join deletes.
+  if (volume.member.stage === 'waiting') return;
   await declare(server, access, { roles: [], users: [{ name: OPERATOR, roles: [ADMIN], tokens: [token] }] }, [
     null,
   ]);

@@ -3,7 +3,14 @@ import { test } from 'node:test';
 import { memberId } from '../../replication/raft/types.ts';
 import { membershipOf } from './membership-check.ts';
 
-const other = { clusterId: 'c1', leaderId: 0, voters: [0, 1, 2], learners: [], members: [0, 1, 2], lastApplied: 50 };
+const other = {
+  clusterId: 'c1',
+  leaderId: 0,
+  voters: [0, 1, 2],
+  learners: [],
+  members: [0, 1, 2],
+  lastApplied: 50,
+};
 const newOne = { id: 3, lastApplied: 0 };
 const oldOne = { id: 3, lastApplied: 40 };
 

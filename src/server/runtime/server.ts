@@ -396,7 +396,7 @@ export class Server implements OpenServer {
     });
   }
 
-  /** The Redis port has its own replies for a server that has not joined. */
+  /** With a protocol, this also explains why a token fails. The Redis port has its own replies for a server that has not joined. */
   #whyClosedTo(protocol = 'redis'): string {
     return this.#opening.whyClosed || (protocol !== 'redis' && this.isSeekingPrimary ? NOT_JOINED : '');
   }

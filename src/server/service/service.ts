@@ -35,8 +35,11 @@ import { SessionlessWrites, type SessionlessParts } from './writes/sessionless-w
 
 export interface ServiceSetup
   extends
-    Pick<GateSetup, 'clock' | 'audit' | 'passwords' | 'passwordProtocol' | 'legacyScope' | 'logger'>,
-    Pick<PolicySetup, 'whyClosed' | 'keepsAuthentication'>,
+    Pick<
+      GateSetup,
+      'clock' | 'audit' | 'passwords' | 'passwordProtocol' | 'legacyScope' | 'logger' | 'whyClosed'
+    >,
+    Pick<PolicySetup, 'keepsAuthentication'>,
     Pick<SessionlessParts, 'enqueue'> {
   readonly replica: Pick<Replicator<Reply>, 'readBarrier'> &
     ProposerParts['replica'] &

@@ -22,11 +22,12 @@ const JOINING_EVERY_MS = 50;
 const SETTINGS_EVERY_MS = 1_000;
 /** By then, the cluster has forgotten a server that it expected, or its leader has never recorded it. */
 const UNHEARD_MS_MAX = 30_000;
+const REMOVED_MS = 3_000;
 const OUTAGE_MS = 10_000;
 const HANDING_OVER = { delayMs: 50, timeoutMs: 3_000 } as const;
 
 const UNCONFIRMED =
-  "MASTERDOWN Redis has changed this replica's files, so it serves no data until it has reached its primary";
+  "Redis has changed this replica's files, so it serves no data until it has reached its primary";
 const NO_REPLICAS =
   'NOREPLICAS This server has no data, and waits for the replicas of min-replicas-to-write.';
 
@@ -80,9 +81,15 @@ export class ReplicaSet implements Replication {
 
   get awaitedPrimary(): Endpoint | null {
     const { stage, invitation, follows } = this.#member.record;
-    if (stage === 'alone' || stage === 'member') return null;
+    if (stage === 'alone' || (stage === 'member' && !this.#hasChangedFiles)) return null;
     const { host = '?', logPort: port = 0 } = invitation?.addresses[0] ?? {};
     return this.#parts.translation.replication.primary ?? follows ?? { host, port };
+  }
+
+  /** One server saves for all. If `replicaof` does not lead to a primary, there may be none, so this one does. */
+  get savesByRule(): boolean {
+    if (this.awaitedPrimary !== null) return false;
+    return this.settings.isPrimary || (this.#contacts.isConfirmed && !this.#member.hasMetPrimary);
   }
 
   get refusal(): string {
@@ -90,7 +97,7 @@ export class ReplicaSet implements Replication {
     if (stage === 'joining') return 'LOADING kvraft is receiving the data of its cluster';
     if (stage === 'waiting' || stage === 'leaving')
       return `MASTERDOWN This server has not joined its cluster: ${this.#seeking.obstacle.replace(/\s+/g, ' ')}`;
-    if (this.#hasChangedFiles) return UNCONFIRMED;
+    if (this.#hasChangedFiles) return `MASTERDOWN ${UNCONFIRMED}`;
     const { server } = this.#parts;
     if (this.replicasMin === 0 || server.version > 0) return '';
     return awaitsReplicas({ isUnused: true }, this.replicasMin, server.view().connected.length)
@@ -127,6 +134,8 @@ export class ReplicaSet implements Replication {
         'lost-writes',
         `this server has given up its data for that of another cluster, which can lack its writes: they are in ${volume.abandonedData}`,
       );
+    if (this.#hasChangedFiles)
+      logger.failed('replicaof', `${UNCONFIRMED}: start that server, or read its log`, { step: 'files' });
     let delayMs = 0;
     const tick = async (): Promise<void> => void (delayMs = await this.#tick());
     repeat(tick, { delayMs: () => delayMs, signal, ref: false }).catch(this.#parts.onFatal);
@@ -189,7 +198,8 @@ export class ReplicaSet implements Replication {
     const member = this.#member;
     const { volume, translation, logger } = this.#parts;
     const { clusterId: before = clusterId, replaces } = member.record;
-    if (state !== 'current') {
+    // A server that has only just joined can look removed to a follower that is behind.
+    if (state === 'superseded' || (state === 'removed' && member.leaderlessMs > REMOVED_MS)) {
       logger.warn(
         {},
         `this server ${state === 'removed' ? 'has been removed' : 'has missed a recovery'}: joining again`,
@@ -203,6 +213,7 @@ export class ReplicaSet implements Replication {
       volume.updateMember({ clusterId, replaces: [...replaces, before] });
     if (this.#hasChangedFiles && this.#contacts.isConfirmed) {
       this.#hasChangedFiles = false;
+      logger.succeeded('replicaof', { step: 'files' });
       volume.recordSync({ files: (await volume.compare(translation.files)).files, version: null });
     }
     this.#reportOutage();
@@ -224,10 +235,11 @@ export class ReplicaSet implements Replication {
       const { serverId } = this.#member.record;
       const missing = voters.filter((id) => id !== serverId && !connected.includes(id));
       if (2 * missing.length < voters.length) return;
-      logger.error(
-        { missing },
-        `the cluster cannot serve without a majority of its voters: start the missing ones, or if they are gone for good, run kvraft recover ${serverId} in this server's container or directory`,
-      );
+      if (server.status().integrity?.verdict === undefined)
+        logger.error(
+          { missing },
+          `the cluster cannot serve without a majority of its voters: start the missing ones, or if they are gone for good, run kvraft recover ${serverId} in this server's container or directory`,
+        );
     }
     this.#isOutageLogged = isLong;
   }

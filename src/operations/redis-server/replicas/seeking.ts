@@ -89,8 +89,8 @@ export class Seeking {
       'INVALID_CONFIG',
       [
         `${reason}. Choose one:`,
-        "  to use them, stop all servers, copy them over the primary's files, move the directory kvraft away on every server, and start again",
-        `  to keep the primary's data, add --use-data ${comparison.choices.kvraft} to the command of this server for one start`,
+        `  to keep the cluster's data, add --use-data ${comparison.choices.kvraft} to the command of this server for one start`,
+        "  to use them instead, and give up all writes since the primary's first start, stop all servers, copy them over the primary's files, move the directory kvraft away on every server, and start again",
       ].join('\n'),
     );
   }

@@ -18,7 +18,7 @@ export function prepareVolume(volume: Volume, { replication }: Translation, logg
   const isUnused = volume.record.version === 0 && volume.has('unchanged');
   if (hasPrimary && stage === 'alone' && volume.isLoaded && !isUnused)
     throw invalid(
-      `replicaof: this server has data of its own in ${volume.volume}, which joining another cluster would replace: remove replicaof, or move that directory away`,
+      `replicaof: this server has data of its own in ${volume.volume}, which joining another cluster would replace: remove replicaof, or to give that data up, move that directory away, and with it any snapshot or append-only file`,
     );
   const isEmpty = hasPrimary && (stage === 'alone' || (stage === 'member' && !volume.isLoaded));
   if (stage !== 'leaving' && stage !== 'waiting' && !isEmpty) return;

@@ -31,7 +31,7 @@ export interface GateSetup extends Pick<LegacySetup, 'legacyScope' | 'keepsAuthe
   readonly passwords: PasswordHasher;
   readonly tokenUses: TokenUses;
   /** Returns a reason to refuse all clients while authentication is disabled, or an empty string. */
-  readonly whyClosed?: (() => string) | undefined;
+  readonly whyClosed?: ((protocol?: string) => string) | undefined;
   /** The only protocol whose clients can log in with a password. Default: all. */
   readonly passwordProtocol?: string | undefined;
 }
@@ -135,7 +135,7 @@ export class Gate implements PrincipalHost {
     const answer = (login: Login | null): void => {
       principal.enter(login);
       if (login === null) this.#recordFailure(principal, credentials);
-      done(login === null ? wrong(credentials, this.#setup.whyClosed?.() ?? '') : null);
+      done(login === null ? wrong(credentials, this.#setup.whyClosed?.(principal.protocol) ?? '') : null);
     };
     const accept = (login: Login): void => {
       if (!principal.isAdmittedAs(login)) return done(legacyRefusal(login));

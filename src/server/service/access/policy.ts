@@ -55,7 +55,7 @@ export interface PolicySetup {
   /** The server itself, which is exempt from permissions, rate quotas and auditing. */
   readonly self: Principal;
   /** Returns a reason to refuse all clients while authentication is disabled, or an empty string. */
-  readonly whyClosed?: ((protocol?: string) => string) | undefined;
+  readonly whyClosed?: (() => string) | undefined;
   /** Refuses to disable authentication, after which the server would be closed. */
   readonly keepsAuthentication?: boolean | undefined;
 }
@@ -154,8 +154,8 @@ export class Policy {
   }
 
   /** Refuses clients while the server waits for authentication. Its owner is exempt, because it creates the users. */
-  closedDenial({ peer, protocol }: Principal): KvraftError | null {
-    const reason = this.#setup.whyClosed?.(protocol) ?? '';
+  closedDenial({ peer }: Principal): KvraftError | null {
+    const reason = this.#setup.whyClosed?.() ?? '';
     return reason === '' || peer.isOwner === true
       ? null
       : unauthenticated(`authentication required: ${reason}`);

@@ -15,7 +15,7 @@ export const fields: Fields<CloneFields> = {
 
 /** `name` is, for example, `server 1`. */
 export const stepForClone = (name: string): string =>
-  `stop the clone, and keep the original running; only if the original is lost, run \`kvraft ${name} --rebuild\` at its address`;
+  `stop the clone, and keep the original running; only if the original is lost, run \`kvraft ${name} --rebuild\` at its address. A copy of a redis-server joins as a new server once you move its directory kvraft away`;
 
 export const problems = {
   'clone-running': {
