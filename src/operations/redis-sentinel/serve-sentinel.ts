@@ -6,7 +6,7 @@ import { resolve } from 'node:path';
 import { DEFAULT_USER } from '../../api/access-change.ts';
 import type { Logger } from '../../base/logger.ts';
 import { isLoopback, withoutMapping } from '../../base/loopback.ts';
-import { nodeClock } from '../../base/node-clock.ts';
+import { nodeClock, timerDelay } from '../../base/node-clock.ts';
 import { poll } from '../../base/retry.ts';
 import { messageOf } from '../../common/errors.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
@@ -41,7 +41,7 @@ function acceptor(sentinel: Sentinel): (socket: Socket) => void {
     clients.add(client);
     socket.once('close', () => clients.delete(client));
     socket
-      .setTimeout(1_000 * idleSecondsMax)
+      .setTimeout(timerDelay(1_000 * idleSecondsMax))
       .on('timeout', () => client.subscriptions === 0 && socket.destroy());
   };
 }

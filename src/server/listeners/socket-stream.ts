@@ -9,7 +9,7 @@ import type { ClientStream, StreamHandler } from './client-port.ts';
 import type { Http1Server } from './http1/http1-server.ts';
 
 /** How long an ended connection waits for the client to close its side. */
-const closingMsMax = 5_000;
+const CLOSING_MS_MAX = 5_000;
 
 /**
  * Roughly the most data passed to the socket at a time. It reports a flush only for everything that it has
@@ -22,7 +22,7 @@ export type Divert = (socket: Socket, first: Buffer) => boolean;
 
 /** Sends a last message on a socket that a `Divert` has taken. */
 export function refuseSocket(socket: Socket, message: string): void {
-  socket.setTimeout(closingMsMax, () => socket.destroy()).end(message);
+  socket.setTimeout(CLOSING_MS_MAX, () => socket.destroy()).end(message);
 }
 
 /** Adapts a socket to `ClientStream`. */
@@ -182,7 +182,7 @@ export class SocketStream implements ClientStream {
   #end(): void {
     this.#socket.end(() => {
       if (this.#socket.destroyed) return;
-      const timer = this.#clock.setTimer(closingMsMax, () => this.destroy());
+      const timer = this.#clock.setTimer(CLOSING_MS_MAX, () => this.destroy());
       this.#socket.once('close', () => timer.cancel());
     });
   }
