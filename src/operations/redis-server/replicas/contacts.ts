@@ -32,6 +32,7 @@ export class Contacts {
   /** When the last unfinished attempt at each address began. */
   readonly #attempts = new Map<string, number>();
   #learned: readonly ServerAt[];
+  #expected: readonly ServerAt[] = [];
   #troubledMs = nodeClock.monotonicMs();
   #claimedMs: number | null = null;
   #failedMs = -Infinity;
@@ -47,14 +48,14 @@ export class Contacts {
     const targets = this.#targets(view);
     if (!view.hasLeader) this.#troubledMs = nowMs;
     if (nowMs - this.#troubledMs > SUGGESTED_MS) this.#learned = [];
-    // The peer protocol needs no login, so this works even if the contact does not.
-    const expected = targets.flatMap(({ serverId: id, host, port, isPrimary }) =>
-      isPrimary && id !== null && !view.hasLeader ? { id, host, logPort: port, clients: [] } : [],
+    // The peer protocol needs no login, so this works even if the contact does not. It ends with the first handshake, which has the
+    // member's own address: two connections to one server would replace each other.
+    this.#expected = targets.flatMap(({ serverId: id, host, port, isPrimary }) =>
+      isPrimary && id !== null && !view.hasLeader && !view.connected.includes(id)
+        ? { id, host, logPort: port, clients: [] }
+        : [],
     );
-    const isNew = ({ id, host }: ServerAt): boolean =>
-      !this.#learned.some((each) => each.id === id && each.host === host);
-    this.#learned = [...this.#learned, ...expected.filter(isNew)];
-    this.#member.parts.server.suggest(this.#learned);
+    this.#suggest();
     for (const target of targets) {
       const address = addressText(target);
       if (nowMs - (this.#attempts.get(address) ?? -Infinity) < OVERLAP_MS) continue;
@@ -124,10 +125,13 @@ export class Contacts {
   }
 
   #learn(addresses: readonly ServerAt[]): void {
-    const others = addresses.filter(({ id }) => id !== this.#member.record.serverId);
+    this.#learned = addresses.filter(({ id }) => id !== this.#member.record.serverId);
     this.#troubledMs = nodeClock.monotonicMs();
-    this.#learned = [...others, ...this.#learned.filter(({ clients }) => clients.length === 0)];
-    this.#member.parts.server.suggest(this.#learned);
+    this.#suggest();
+  }
+
+  #suggest(): void {
+    this.#member.parts.server.suggest([...this.#learned, ...this.#expected]);
   }
 
   #stay(target: Target, other: Description): void {
