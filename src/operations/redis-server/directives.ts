@@ -465,7 +465,7 @@ const operation: readonly Row[] = [
   ),
   ignored(FILE_TUNING, 'kvraft syncs every write to its own files, and validates all that it loads'),
   ignored(
-    'replica-* slave-* cluster-* slot-migration-* dual-channel-replication-enabled propagation-error-behavior tls-cluster',
+    'replica-* slave-* cluster-* slot-migration-* dual-channel-replication-enabled propagation-error-behavior tls-cluster tls-client-*',
     "they apply to Redis's own replication and to Redis Cluster; here every server accepts every command, and none returns stale data",
   ),
   warned('bind-source-addr', /^$/, 'the system chooses the address of a connection to another server'),
