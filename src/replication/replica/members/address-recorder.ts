@@ -89,8 +89,9 @@ export class AddressRecorder {
       if (entry.at !== null && isSameEndpoints(entry.at, at)) continue;
       const { to, voting, ...rest } = entry;
       const isElsewhere = to !== undefined && !isSameEndpoints(to, at);
-      // After `kvraft install`, a server has more than a Redis port, and the operator chooses whether it votes.
-      const isAssigned = voting !== undefined && clients[0]?.startsWith('redis:') === true;
+      // After `kvraft install`, a server announces other ports than it has enlisted with, and the operator chooses whether it votes.
+      const isAssigned =
+        voting !== undefined && firstProtocolOf(at) === firstProtocolOf(entry.at ?? to ?? at);
       news[server] = { ...rest, at, ...(isAssigned && { voting }), ...(isElsewhere && { to }) };
     }
     return news;
@@ -110,3 +111,5 @@ function recordedIncarnation(
   if (voting !== undefined) return conf.voters.findLast(isOne) ?? conf.learners.find(isOne);
   return copy === true ? conf.learners.find(isOne) : conf.voters.findLast(isOne);
 }
+
+const firstProtocolOf = ({ clients }: ServerEndpoints): string | undefined => clients[0]?.split(':')[0];
