@@ -67,7 +67,7 @@ function readOptions(): Options {
     .option('--store-keys <n>', 'number of keys in the large store', positive, 10_000_000)
     .option(
       '--baseline <checkout>',
-      'an earlier build that also takes turns in the rows of --clients and in start-five',
+      'an earlier build that also takes turns in the rows of --clients, single-*, million-*, cloud-* and start-five',
     )
     .option(
       '--node <versions>',

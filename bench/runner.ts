@@ -157,8 +157,8 @@ async function runRounds(
       return null;
     });
   const firstTurn = firstTurnOf(row, effort);
-  if (firstTurn !== null)
-    for (const turn of turns.filter(({ name }) => name.startsWith('kvraft'))) await take(turn, firstTurn);
+  const needsFirstTurn = ({ name }: Turn): boolean => name.startsWith('kvraft') || name === 'floor-reads';
+  if (firstTurn !== null) for (const turn of turns.filter(needsFirstTurn)) await take(turn, firstTurn);
   while (rounds.length < (row.rounds ?? effort.rounds)) {
     const round: Round = {};
     rounds.push(round);

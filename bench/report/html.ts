@@ -1,9 +1,9 @@
 import type { SystemName } from '../load/job.ts';
 import { curves, type Curve } from '../rows/curve-rows.ts';
 import { drawChart, escapeText, type Chart, type Series } from './chart.ts';
-import { headTexts, type Report } from './report.ts';
+import { headTexts, summaryTables, type Report } from './report.ts';
 import { valueSpread, type RowResult } from './results.ts';
-import { figuresTable, goalsTable, type Table } from './table.ts';
+import { figuresTable, type Table } from './table.ts';
 
 const colors: Partial<Record<SystemName, string>> = {
   kvraft: '#0b6bcb',
@@ -39,7 +39,7 @@ export function htmlReport(report: Report): string {
 <ul>${headTexts(report)
     .map((text) => `<li>${escapeText(text)}</li>`)
     .join('')}</ul>
-<h2>Goals</h2>${htmlTable(goalsTable(report.results))}
+<h2>Goals</h2>${summaryTables(report).map(htmlTable).join('')}
 <h2>Plots</h2><div class="plots">${drawn.join('\n')}</div>
 <h2>Figures</h2><p>Medians of the rounds; in parentheses the lowest and the highest.</p>${tables.join('\n')}
 </body></html>

@@ -74,6 +74,25 @@ test('the tables name every system and goal', () => {
   assert.ok(markdown.includes('| write, <x> | p99 ≤ 0.5 × etcd | 0.60 (0.50–2.00) | no |'), markdown);
 });
 
+test('a table shows the ratio of each system to the peer of its row', () => {
+  const markdown = markdownReport({ ...report, results: [{ ...result, row: { ...row, peer: 'etcd' } }] });
+  assert.ok(markdown.includes('| kvraft | 4,000 (1,000–10,000) | 3.00 | 4.00 (2.00–5.00) |'), markdown);
+});
+
+test('every report compares kvraft with its baseline round by round', () => {
+  const rounds = result.rounds.map((each) => ({
+    ...each,
+    'kvraft@baseline': { values: { perSecond: 2_000 } },
+  }));
+  for (const format of [textReport, markdownReport, htmlReport]) {
+    assert.match(
+      format({ ...report, results: [{ ...result, rounds }] }),
+      /kvraft@baseline.+2\.00 \(0\.50–5\.00\)/,
+    );
+    assert.doesNotMatch(format(report), /÷ variant/);
+  }
+});
+
 test('the JSON report contains every sample', () => {
   const parsed = JSON.parse(jsonReport(report)) as {
     rows: { rounds: Round[]; goals: { median: number }[] }[];

@@ -1,7 +1,7 @@
 import type { Machine } from '../machine.ts';
 import { machineText } from '../machine.ts';
 import { goalResults, type RowResult } from './results.ts';
-import { figuresTable, goalsTable, markdown, plainText, type Table } from './table.ts';
+import { figuresTable, goalsTable, markdown, plainText, variantsTable, type Table } from './table.ts';
 
 /** All results of a run. */
 export interface Report {
@@ -35,7 +35,7 @@ function auditTexts({ results }: Report): string[] {
 }
 
 /** Other names of a system, which have its version. */
-const ALIAS = /^(kvraft|valkey|alone)-/;
+const ALIAS = /^(kvraft|valkey|alone|floor)-/;
 
 function versionsText({ versions, settings }: Report): string {
   const { rounds, seconds, warmUp, historyMib } = settings;
@@ -49,17 +49,15 @@ function versionsText({ versions, settings }: Report): string {
 export const failuresOf = (results: readonly RowResult[]): string[] =>
   results.flatMap(({ failures = [] }) => failures);
 
-/** Formats the goals table, or returns nothing if no measured row has a goal. */
-function goalsTexts({ results }: Report, format: (table: Table) => string): string[] {
-  const table = goalsTable(results);
-  return table.length > 1 ? [format(table)] : [];
-}
+/** The tables of goals and of variants, unless they are empty. */
+export const summaryTables = ({ results }: Report): Table[] =>
+  [goalsTable(results), variantsTable(results)].filter((table) => table.length > 1);
 
 export function textReport(report: Report): string {
   const figures = report.results.map((result) => plainText(figuresTable(result)));
   return [
     ...figures,
-    ...goalsTexts(report, plainText),
+    ...summaryTables(report).map(plainText),
     ...auditTexts(report),
     ...failuresOf(report.results),
   ].join('\n\n');
@@ -70,7 +68,7 @@ export function markdownReport(report: Report): string {
     .filter(({ row }) => row.group !== 'curves')
     .map((result) => markdown(figuresTable(result)));
   const head = headTexts(report).map((text) => `- ${text}`);
-  return `${[head.join('\n'), ...goalsTexts(report, markdown), ...figures].join('\n\n')}\n`;
+  return `${[head.join('\n'), ...summaryTables(report).map(markdown), ...figures].join('\n\n')}\n`;
 }
 
 /** Formats all samples as JSON. */

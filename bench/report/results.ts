@@ -1,6 +1,6 @@
 import type { Audit } from '../rows/fill.ts';
 import type { Row } from '../rows/row.ts';
-import type { Goal, Round } from '../rows/sample.ts';
+import { ratio, type Goal, type Round } from '../rows/sample.ts';
 import type { ByContender, Contender } from '../systems/variants.ts';
 
 export interface RowResult {
@@ -32,6 +32,14 @@ export function spreadOf(figures: readonly number[]): Spread | null {
 export function valueSpread(rounds: readonly Round[], system: Contender, key: string): Spread | null {
   return spreadOf(rounds.flatMap((round) => round[system]?.values[key] ?? []));
 }
+
+/** The spread of the ratios in each round. */
+export const ratioSpread = (
+  rounds: readonly Round[],
+  key: string,
+  own: Contender,
+  other: Contender,
+): Spread | null => spreadOf(rounds.flatMap((round) => ratio(key, other, own)(round) ?? []));
 
 export interface GoalResult {
   readonly goal: Goal;

@@ -1,5 +1,6 @@
+import type { Round } from '../rows/sample.ts';
 import type { Contender } from '../systems/variants.ts';
-import { goalResults, valueSpread, type RowResult, type Spread } from './results.ts';
+import { goalResults, ratioSpread, valueSpread, type RowResult, type Spread } from './results.ts';
 
 /** A table of strings. The first row is the header. */
 export type Table = readonly (readonly string[])[];
@@ -28,11 +29,43 @@ export function goalsTable(results: readonly RowResult[]): Table {
   return [['work', 'goal', 'measured (lowest–highest round)', 'met'], ...lines];
 }
 
-/** Tabulates a row's medians, with the range for the first metric. */
+const contendersIn = (rounds: readonly Round[]): Contender[] => [
+  ...new Set(rounds.flatMap((round) => Object.keys(round) as Contender[])),
+];
+
+function ratioText(rounds: readonly Round[], key: string, own: Contender, other: Contender): string {
+  const spread = ratioSpread(rounds, key, own, other);
+  return spread === null ? '–' : spreadText(spread);
+}
+
+/** Tabulates the ratio of kvraft to each of its variants, such as an earlier build. */
+export function variantsTable(results: readonly RowResult[]): Table {
+  const lines = results.flatMap(({ row, rounds }) =>
+    contendersIn(rounds).flatMap((variant) => {
+      const system = variant.split('@')[0] as Contender;
+      if (system === variant) return [];
+      return row.metrics
+        .filter(({ isCompared }, index) => index === 0 || isCompared)
+        .map(({ key, label }) => [row.id, label, variant, ratioText(rounds, key, system, variant)]);
+    }),
+  );
+  return [['row', 'figure', 'variant', 'main ÷ variant (lowest–highest round)'], ...lines];
+}
+
+/** Tabulates a row's medians. The first metric also has its range, and its ratio to the row's peer. */
 export function figuresTable({ row, rounds }: RowResult): Table {
-  const systems = [...new Set(rounds.flatMap((round) => Object.keys(round) as Contender[]))];
-  const lines = systems.map((system) => [system, ...row.metrics.map((metric, i) => cell(system, metric, i))]);
-  return [[row.title, ...row.metrics.map(({ label }) => label)], ...lines];
+  const peers = row.peer === undefined ? [] : [row.peer];
+  const lines = contendersIn(rounds).map((system) => [
+    system,
+    ...row.metrics.map((metric, i) => cell(system, metric, i)),
+    ...peers.map((peer) =>
+      system === peer ? '' : ratioText(rounds, row.metrics[0]?.key ?? '', system, peer),
+    ),
+  ]);
+  return [
+    [row.title, ...row.metrics.map(({ label }) => label), ...peers.map((peer) => `÷ ${peer}`)],
+    ...lines,
+  ];
 
   function cell(system: Contender, metric: (typeof row.metrics)[number], index: number): string {
     const spread = valueSpread(rounds, system, metric.key);

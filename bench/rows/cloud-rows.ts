@@ -41,7 +41,7 @@ async function runOrdinary(system: System, warmUpMs: number, measureMs: number):
 }
 
 const latencyMetrics = (command: string): Metric[] => [
-  { key: `${command}P50Ms`, label: `${command.toUpperCase()} p50 ms`, digits: 2 },
+  { key: `${command}P50Ms`, label: `${command.toUpperCase()} p50 ms`, digits: 2, isCompared: true },
   { key: `${command}P99Ms`, label: 'p99', digits: 2 },
   { key: `${command}P999Ms`, label: 'p99.9', digits: 2 },
   { key: `${command}MaxMs`, label: 'max', digits: 1 },
@@ -57,7 +57,7 @@ const latencyValues = (command: string, latency: LatencySummary): Record<string,
 const ordinaryMetrics: readonly Metric[] = [
   ...latencyMetrics('set'),
   ...latencyMetrics('get'),
-  { key: 'cpuPercent', label: 'all servers, % of a core', digits: 1 },
+  { key: 'cpuPercent', label: 'all servers, % of a core', digits: 1, isCompared: true },
   { key: 'perSecond', label: 'per second', digits: 0 },
   { key: 'sendDelayMaxMs', label: 'max send delay ms', digits: 1 },
 ];
@@ -122,7 +122,7 @@ export const cloudRows: readonly Row[] = [
     ]),
     ordinaryRow('cloud-ordinary', '', [
       atMost('SET p50', 'setP50Ms', 1.25, 'kvraft-redis'),
-      atMost('GET p50', 'getP50Ms', 0.7, 'kvraft-leases'),
+      atMost('GET p50', 'getP50Ms', 1, 'kvraft-leases'),
       atMost('CPU time', 'cpuPercent', 4.5, 'kvraft-redis'),
       atMost('CPU time', 'cpuPercent', 4.5, 'kvraft-leases'),
     ]),

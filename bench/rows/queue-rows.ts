@@ -108,7 +108,7 @@ function ratesOf(times: Times): number[] {
 
 const rateMetrics: readonly Metric[] = [
   { key: 'processedPerSecond', label: 'processed per second', digits: 0 },
-  { key: 'addedPerSecond', label: 'added per second', digits: 0 },
+  { key: 'addedPerSecond', label: 'added per second', digits: 0, isCompared: true },
 ];
 
 const shareOfValkey = (phase: string, bound: number): Goal => ({

@@ -16,7 +16,8 @@ test('a run of redis-benchmark fails at an error reply', { skip: whyWithout('val
   t.after(() => valkey.stop());
   await valkey.start();
   const port = await leaderPort(valkey);
-  const { operations } = await redisBenchmark(port, ['SET', 'key', 'text'], 1_000);
+  const traffic = { connections: 4, pipeline: 50, keys: 1 };
+  const { operations } = await redisBenchmark(port, ['SET', 'key', 'text'], traffic, 1_000);
   assert.ok(operations > 0);
-  await assert.rejects(redisBenchmark(port, ['LPUSH', 'key', 'element'], 1_000), /WRONGTYPE/);
+  await assert.rejects(redisBenchmark(port, ['LPUSH', 'key', 'element'], traffic, 1_000), /WRONGTYPE/);
 });

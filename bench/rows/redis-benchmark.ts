@@ -1,10 +1,15 @@
 import { valkeyTool } from '../systems/programs.ts';
 import { outputOf } from '../systems/server-process.ts';
 import { runProgram, type ClientRun } from './outside-client.ts';
-import { standard } from './standard.ts';
 
-export const CONNECTIONS = 50;
-/** redis-benchmark replaces this in each request by a random number of 12 digits below `standard.keys`. */
+export interface Traffic {
+  readonly connections: number;
+  /** The number of commands that a connection sends before it waits for their replies. */
+  readonly pipeline: number;
+  readonly keys: number;
+}
+
+/** redis-benchmark replaces this in each request by a random number of 12 digits below `keys`. */
 export const RANDOM = '__rand_int__';
 
 /** Valkey's build of redis-benchmark can run for a given time. */
@@ -18,10 +23,12 @@ export const whyNoRedisBenchmark = (): string | false =>
 export async function redisBenchmark(
   port: number,
   command: readonly string[],
+  { connections, pipeline, keys }: Traffic,
   ms: number,
 ): Promise<ClientRun> {
   const args = [
-    ...['-h', '127.0.0.1', '-p', String(port), '-c', String(CONNECTIONS), '-r', String(standard.keys)],
+    ...['-h', '127.0.0.1', '-p', String(port), '-r', String(keys)],
+    ...['-c', String(connections), '-P', String(pipeline)],
     ...['--duration', String(Math.ceil(ms / 1000)), '--', ...command],
   ];
   const output = await runProgram(program, args, ms);

@@ -27,6 +27,8 @@ export interface Row {
   readonly conditions?: Conditions;
   readonly metrics: readonly Metric[];
   readonly goals: readonly Goal[];
+  /** If set, the row's table also shows each system's ratio to this one. */
+  readonly peer?: SystemName;
   /** `curves` (for plots) and `long` rows run only on request. */
   readonly group: 'goals' | 'curves' | 'long';
   /** Set if the variants of kvraft (`--baseline`, `--node`) also take turns in this row. */

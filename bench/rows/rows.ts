@@ -6,6 +6,7 @@ import { curveRows } from './curve-rows.ts';
 import { enduranceRow } from './endurance-row.ts';
 import { etcdApiRows } from './etcd-api-rows.ts';
 import { faultRows } from './fault-rows.ts';
+import { firstStartRows } from './first-start-rows.ts';
 import { generatorRows } from './generator-rows.ts';
 import { killRow } from './kill-row.ts';
 import { followersRow, loadRows, sizeRows } from './load-rows.ts';
@@ -14,11 +15,12 @@ import { redisRows } from './redis-rows.ts';
 import { restRow } from './rest-row.ts';
 import type { Row } from './row.ts';
 import { scaleRows } from './scale-rows.ts';
+import { singleRows } from './single-rows.ts';
 import { startRows } from './start-rows.ts';
 import { storeRows } from './store-rows.ts';
 import { threadRows } from './thread-rows.ts';
 
-/** The rows of Redis and etcd clients, whose results docs/performance.md shows. */
+/** The rows of Redis and etcd clients on a cluster. */
 export const clientRows: readonly Row[] = [...redisRows, queueRow, ...etcdApiRows, coldReadsRow].map(
   (row) => ({
     ...row,
@@ -32,6 +34,8 @@ export const allRows: readonly Row[] = [
   followersRow,
   ...threadRows,
   ...callRows,
+  ...singleRows,
+  ...firstStartRows,
   ...clientRows,
   ...cloudRows,
   killRow,

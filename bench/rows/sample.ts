@@ -1,5 +1,5 @@
 import type { Interval, SystemName } from '../load/job.ts';
-import type { ByContender } from '../systems/variants.ts';
+import type { ByContender, Contender } from '../systems/variants.ts';
 
 /** One measurement of one system. The name of each value includes its unit. */
 export interface Sample {
@@ -15,6 +15,8 @@ export interface Metric {
   readonly key: string;
   readonly label: string;
   readonly digits: number;
+  /** Set if the report compares the variants of kvraft by this metric, as it does by the first one of each row. */
+  readonly isCompared?: true;
 }
 
 export interface Goal {
@@ -27,7 +29,7 @@ export interface Goal {
 
 /** The ratio of a kvraft value to the same value of another system. */
 export const ratio =
-  (key: string, other: SystemName, kvraft: SystemName = 'kvraft') =>
+  (key: string, other: Contender, kvraft: Contender = 'kvraft') =>
   (round: Round): number | null => {
     const own = round[kvraft]?.values[key];
     const theirs = round[other]?.values[key];

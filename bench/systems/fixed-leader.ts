@@ -2,11 +2,12 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SystemName } from '../load/job.ts';
+import { THIS_CHECKOUT } from './kvraft.ts';
 import { networkOf, type Network } from './network.ts';
 import { freePorts } from '#test/support/ports.js';
 import { isListening } from './ports.ts';
 import { programPath, valkeyTool } from './programs.ts';
-import { outputOf, ServerProcess } from './server-process.ts';
+import { environmentWith, outputOf, ServerProcess } from './server-process.ts';
 import { System, type SystemSetup } from './system.ts';
 
 /** How to start the servers of a system. */
@@ -24,16 +25,22 @@ interface Recipe {
 }
 
 /** Valkey syncs every write before acknowledging it, and takes no snapshots. */
+const serverArgs = (port: string, folder: string, isAppendOnly: boolean): string[] => [
+  ...['--port', port, '--bind', '127.0.0.1', '--dir', folder],
+  ...['--appendonly', isAppendOnly ? 'yes' : 'no', '--appendfsync', 'always', '--save', ''],
+];
+
 const valkeyArgs: Recipe['args'] = (id, ports, folder, leaderPort) => [
-  ...['--port', ports[id] ?? '', '--bind', '127.0.0.1', '--dir', folder],
-  ...['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''],
+  ...serverArgs(ports[id] ?? '', folder, true),
   // The replication link must survive while the servers are suspended between turns.
   ...['--repl-timeout', '86400', '--repl-diskless-sync-delay', '0'],
   ...(id === 0 ? [] : ['--replicaof', '127.0.0.1', leaderPort]),
 ];
 
-const replicationInfo = (port: number): string =>
-  outputOf(valkeyTool('valkey-cli'), '-h', '127.0.0.1', '-p', String(port), 'INFO', 'replication') ?? '';
+const replyTo = (port: number, ...command: string[]): string =>
+  outputOf(valkeyTool('valkey-cli'), '-h', '127.0.0.1', '-p', String(port), ...command) ?? '';
+
+const replicationInfo = (port: number): string => replyTo(port, 'INFO', 'replication');
 
 /** A primary with two asynchronous replicas. Only our own load generator follows each write with `WAITAOF 1 1`. */
 const valkey: Recipe = {
@@ -52,12 +59,17 @@ const kvrocks: Recipe = {
   isReady: (port) => replicationInfo(port).includes('connected_slaves:2'),
 };
 
-const valkeyAlone: Recipe = {
-  name: 'valkey-alone',
-  command: programPath('valkey-server'),
-  servers: 1,
-  args: valkeyArgs,
-};
+const valkeyAlone = ({ loadsDump }: SystemSetup): Recipe => ({
+  ...{ name: 'valkey-alone', command: programPath('valkey-server'), servers: 1 },
+  args: (_id, [port = ''], folder) => serverArgs(port, folder, !loadsDump),
+});
+
+/** `kvraft redis-server`, with the arguments of `valkey-alone`. */
+const kvraftSingle = ({ loadsDump, checkout = THIS_CHECKOUT }: SystemSetup): Recipe => ({
+  ...{ name: 'kvraft-single', command: join(checkout, 'bin', 'kvraft.js'), servers: 1 },
+  args: (_id, [port = ''], folder) => ['redis-server', ...serverArgs(port, folder, !loadsDump)],
+  isReady: (port) => /^\d/.test(replyTo(port, 'DBSIZE')),
+});
 
 /** memcached, with enough memory for all keys. */
 const memcached: Recipe = {
@@ -76,6 +88,15 @@ const floor: Recipe = {
   ],
 };
 
+const readsFloor: Recipe = {
+  ...{ name: 'floor-reads', command: 'node', servers: 1 },
+  args: (_id, [port = '']) => [join(import.meta.dirname, 'reads-floor-server.js'), port],
+};
+
+/** The directory in which a server of these systems keeps its files. */
+export const dataDirectory = ({ folder }: Pick<System, 'folder'>, id: number): string =>
+  join(folder, `data-${id}`);
+
 class FixedLeader extends System {
   readonly name: SystemName;
   readonly servers: readonly ServerProcess[];
@@ -88,10 +109,11 @@ class FixedLeader extends System {
     this.name = recipe.name;
     this.ports = ports.slice(0, 1);
     this.servers = ports.map((_, id) => {
-      const folder = join(setup.folder, `data-${id}`);
+      const folder = dataDirectory(setup, id);
       mkdirSync(folder, { recursive: true });
       const args = recipe.args(id, ports.map(String), folder, String(network.ports[0]));
-      return new ServerProcess(recipe.command, args, join(setup.folder, `log-${id}`));
+      const log = join(setup.folder, `log-${id}`);
+      return new ServerProcess(recipe.command, args, log, environmentWith(setup.node));
     });
   }
 
@@ -111,6 +133,8 @@ const maker = (recipe: Recipe) => async (setup: SystemSetup) => {
 export const createValkey = maker(valkey);
 export const createValkeyAsync = maker({ ...valkey, name: 'valkey-async' });
 export const createKvrocks = maker(kvrocks);
-export const createValkeyAlone = maker(valkeyAlone);
+export const createValkeyAlone = (setup: SystemSetup) => maker(valkeyAlone(setup))(setup);
+export const createKvraftSingle = (setup: SystemSetup) => maker(kvraftSingle(setup))(setup);
 export const createMemcached = maker(memcached);
 export const createFloor = maker(floor);
+export const createReadsFloor = maker(readsFloor);

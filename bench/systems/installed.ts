@@ -4,8 +4,10 @@ import type { SystemName } from '../load/job.ts';
 import { Etcd } from './etcd.ts';
 import {
   createFloor,
+  createKvraftSingle,
   createKvrocks,
   createMemcached,
+  createReadsFloor,
   createValkey,
   createValkeyAlone,
   createValkeyAsync,
@@ -39,6 +41,7 @@ const known: Record<SystemName, Known> = {
   'kvraft-redis': kvraft('kvraft-redis'),
   'kvraft-leases': kvraft('kvraft-leases'),
   'kvraft-backup': kvraft('kvraft-backup'),
+  'kvraft-single': { create: createKvraftSingle, version: () => revisionOf(THIS_CHECKOUT) },
   baseline: {
     create: (setup) =>
       Kvraft.create({ ...setup, historyBytes: undefined, checkout: setup.baseline }, { name: 'baseline' }),
@@ -65,6 +68,7 @@ const known: Record<SystemName, Known> = {
   },
   memcached: { create: createMemcached, version: () => versionIn(outputOf('memcached', '-V')) },
   floor: { create: createFloor, version: () => process.version },
+  'floor-reads': { create: createReadsFloor, version: () => revisionOf(THIS_CHECKOUT) },
 };
 
 /** The version and commit of a checkout, marked as dirty if it has changes. */

@@ -1,5 +1,5 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { delimiter, dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '#dist/client/index.js';
 import { askAdmin } from '#dist/replication/net/admin-client.js';
@@ -11,7 +11,7 @@ import { loadUser } from '../wires/line-protocols.ts';
 import { keyText } from '../wires/wire.ts';
 import { networkOf, type Network } from './network.ts';
 import { freePorts } from '#test/support/ports.js';
-import { ServerProcess } from './server-process.ts';
+import { environmentWith, ServerProcess } from './server-process.ts';
 import { System, type SystemSetup } from './system.ts';
 
 export const THIS_CHECKOUT = join(import.meta.dirname, '..', '..', '..');
@@ -105,8 +105,7 @@ export class Kvraft extends System {
       writeFileSync(file, JSON.stringify({ ...settings, servers: routed }));
       return file;
     };
-    // The command is a shell script that runs the first `node` on the PATH.
-    const env = { ...process.env, ...(node && { PATH: dirname(node) + delimiter + process.env['PATH'] }) };
+    const env = environmentWith(node);
     const processOf = (role: string, id: number, log: string): ServerProcess =>
       new ServerProcess(this.command, [role, String(id), '--config', configOf(id)], join(folder, log), env);
     this.servers = servers.map(({ Id }) => processOf('server', Id, `log-${Id}`));

@@ -1,6 +1,7 @@
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync, readFileSync } from 'node:fs';
+import { delimiter, dirname } from 'node:path';
 
 /** All running servers, which are killed when the benchmark exits. */
 const running = new Set<ChildProcess>();
@@ -68,6 +69,12 @@ export class ServerProcess {
     return readFileSync(this.#logFile, 'utf8').slice(-2_000);
   }
 }
+
+/** The environment in which `node` is this program. The `kvraft` command runs the first `node` on the PATH. */
+export const environmentWith = (node: string | undefined): NodeJS.ProcessEnv => ({
+  ...process.env,
+  ...(node && { PATH: dirname(node) + delimiter + process.env['PATH'] }),
+});
 
 /** The output of a command, or null if it is not installed. */
 export function outputOf(command: string, ...args: string[]): string | null {

@@ -36,6 +36,8 @@ export interface SystemSetup {
   /** The maximum number of keys that will be written. */
   readonly keysMax: number;
   readonly conditions?: Conditions | undefined;
+  /** Single Redis servers only: sets `appendonly no`, without which Valkey ignores a dump. */
+  readonly loadsDump?: boolean | undefined;
   /** kvraft only: the number of servers, if not three. */
   readonly servers?: number | undefined;
   /** kvraft only: the setting `historyBytesMax`, if not the default. */
@@ -44,7 +46,7 @@ export interface SystemSetup {
   readonly baseline?: string | undefined;
   /** kvraft only: the built checkout to run, if not this one. */
   readonly checkout?: string | undefined;
-  /** kvraft only: the `node` program for the servers, if not the one on the PATH. */
+  /** kvraft and `floor-reads` only: the `node` program for the servers, if not the one on the PATH. */
   readonly node?: string | undefined;
 }
 

@@ -13,6 +13,7 @@ export const wires: Record<SystemName, MakeWire> = {
   'kvraft-redis': respWire,
   'kvraft-leases': respWire,
   'kvraft-backup': etcdWire,
+  'kvraft-single': respWire,
   baseline: textWire,
   'alone-0': textWire,
   'alone-1': textWire,
@@ -27,4 +28,5 @@ export const wires: Record<SystemName, MakeWire> = {
   kvrocks: respWire,
   memcached: memcachedWire,
   floor: textWire,
+  'floor-reads': respWire,
 };
