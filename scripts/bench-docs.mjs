@@ -1,5 +1,6 @@
 // `npm run bench:docs [-- <report.json>…]`: generates the results in docs/performance.md and the README from the
-// recorded runs. Each report of `npm run bench -- --json` first replaces the parts of the record that it covers.
+// recorded runs. Reports of `npm run bench -- --json` first replace the parts of the record that they cover. Each
+// part needs two of them.
 import { writeFileSync } from 'node:fs';
 import { build, install } from './build.mjs';
 
@@ -8,9 +9,8 @@ build();
 const { formatted } = await import('../dist/test/support/formatted.js');
 const { pages, pageText } = await import('../dist/bench/pages/pages.js');
 const { fileOf, partsOf, readRecord, readRun } = await import('../dist/bench/pages/record.js');
-const measured = process.argv.slice(2).flatMap((report) => Object.entries(partsOf(readRun(report))));
-for (const [part, run] of measured) {
-  writeFileSync(fileOf(part), await formatted(fileOf(part), JSON.stringify(run)));
+for (const [part, runs] of Object.entries(partsOf(process.argv.slice(2).map(readRun)))) {
+  writeFileSync(fileOf(part), await formatted(fileOf(part), JSON.stringify(runs)));
   console.log(`recorded the part "${part}"`);
 }
 const record = readRecord();

@@ -1,9 +1,12 @@
-/** Reads figures from a run, and formats them. A figure that the run lacks shows as a dash. */
+/** Reads figures from the runs of a part, and formats them. A figure that any run lacks shows as a dash. */
 import type { SystemName } from '../load/job.ts';
-import { spreadOf, valueSpread } from '../report/results.ts';
-import { grouped } from '../report/table.ts';
-import { ratio, type Round } from '../rows/sample.ts';
-import type { Run } from './record.ts';
+import { spreadOf } from '../report/results.ts';
+import { grouped, markdown } from '../report/table.ts';
+import { ratio, value, type Round } from '../rows/sample.ts';
+import type { Run, Runs } from './record.ts';
+
+/** Runs agree on a figure if the highest of their medians is at most this many times the lowest. */
+const AGREEMENT_FACTOR_MAX = 1.2;
 
 /** One value of the samples of a row. */
 export interface Figure {
@@ -22,52 +25,83 @@ export interface Comparison extends Figure {
 export const roundsOf = ({ rows }: Run, id: string): readonly Round[] =>
   rows.find((row) => row.id === id)?.rounds ?? [];
 
-export const medianOf = (run: Run, { row, key }: Figure, system: SystemName): number =>
-  valueSpread(roundsOf(run, row), system, key)?.median ?? NaN;
-
-/** Formats a figure with this many significant digits, and at most one decimal, or two below 1. */
-export function text(figure: number, digits = 3): string {
-  if (!Number.isFinite(figure)) return '–';
+/** Formats a number with this many significant digits, and at most one decimal, or two below 1. */
+export function numberText(figure: number, digits = 3): string {
   const decimals = figure > 0 && figure < 1 ? 2 : figure < 10 ? 1 : 0;
   return grouped(Number(figure.toPrecision(digits)), decimals);
 }
 
-/** The median of the ratios in each round. */
-export function ratioText(run: Run, { row, key }: Figure, own: SystemName, peer: SystemName): string {
-  const ratios = roundsOf(run, row).flatMap((round) => ratio(key, peer, own)(round) ?? []);
-  return spreadOf(ratios)?.median.toFixed(2) ?? '–';
+interface Style {
+  readonly format?: (figure: number) => string;
+  /** Adds the lowest and the highest turn to a median. */
+  readonly hasRange?: boolean;
 }
 
+/** The median of a figure over the turns of all runs. If the runs disagree, their lowest and highest median instead. */
+export function figureText(
+  runs: Runs,
+  row: string,
+  figureOf: (round: Round) => number | null,
+  { format = numberText, hasRange = false }: Style = {},
+): string {
+  const figuresByRun = runs.map((run) => roundsOf(run, row).flatMap((round) => figureOf(round) ?? []));
+  const medians = figuresByRun.flatMap((figures) => spreadOf(figures)?.median ?? []);
+  const turns = spreadOf(figuresByRun.flat());
+  if (turns === null || medians.length < runs.length) return '–';
+  const [lowest, highest] = [Math.min(...medians), Math.max(...medians)];
+  if (highest > AGREEMENT_FACTOR_MAX * lowest) return `${format(lowest)} to ${format(highest)}`;
+  const range = hasRange && turns.low < turns.high ? ` (${format(turns.low)}–${format(turns.high)})` : '';
+  return format(turns.median) + range;
+}
+
+export const valueText = (runs: Runs, { row, key }: Figure, system: SystemName): string =>
+  figureText(runs, row, value(key, system));
+
+export const ratioText = (runs: Runs, { row, key }: Figure, own: SystemName, peer: SystemName): string =>
+  figureText(runs, row, ratio(key, peer, own), { format: (figure) => figure.toFixed(2), hasRange: true });
+
 /** The figure of kvraft, that of the other store, and their ratio. */
-export const comparisonCells = (run: Run, comparison: Comparison): [string, string, string] => [
-  text(medianOf(run, comparison, comparison.own)),
-  text(medianOf(run, comparison, comparison.peer)),
-  ratioText(run, comparison, comparison.own, comparison.peer),
+export const comparisonCells = (runs: Runs, comparison: Comparison): [string, string, string] => [
+  valueText(runs, comparison, comparison.own),
+  valueText(runs, comparison, comparison.peer),
+  ratioText(runs, comparison, comparison.own, comparison.peer),
 ];
 
+/** A table that compares kvraft with one other store. */
+export const comparisonTable = (runs: Runs, title: string, comparisons: readonly Comparison[]): string =>
+  markdown([
+    [title, 'kvraft', comparisons[0]?.peerLabel ?? '', 'Ratio'],
+    ...comparisons.map((comparison) => [comparison.label, ...comparisonCells(runs, comparison)]),
+  ]);
+
 /** A line for a table that compares kvraft with several stores. */
-export function comparisonLine(run: Run, comparison: Comparison): string[] {
-  const [own, peer, quotient] = comparisonCells(run, comparison);
+export function comparisonLine(runs: Runs, comparison: Comparison): string[] {
+  const [own, peer, quotient] = comparisonCells(runs, comparison);
   return [comparison.label, own, `${comparison.peerLabel}: ${peer}`, quotient];
 }
 
-/** A run records only the systems that took part, so Valkey may be there only as `valkey-async`. */
+/** A run records only the systems that took part, so Valkey may be there only under another of its names. */
 export const versionIn = ({ versions }: Run, name: string): string =>
-  (versions[name] ?? versions[`${name}-async`])?.replace(/^v/, '') ?? '–';
+  (versions[name] ?? versions[`${name}-async`] ?? versions[`${name}-alone`])?.replace(/^v/, '') ?? '–';
 
 const list = new Intl.ListFormat('en-GB');
 
-/** States the versions, settings and machine of a run. */
-export function conditions(run: Run, ...peers: ('Valkey' | 'Kvrocks' | 'etcd')[]): string {
+/** States the versions, settings and machine of the runs. */
+export function conditions(runs: Runs, ...peers: ('Valkey' | 'etcd')[]): string {
+  const [run] = runs;
   const { machine, settings } = run;
   const history =
     settings.historyMib === undefined ? '' : ` except for a history of ${settings.historyMib} MiB`;
   const others = list.format(peers.map((peer) => `${peer} ${versionIn(run, peer.toLowerCase())}`));
-  return `These figures are from one run of kvraft ${versionIn(run, 'kvraft')} on Node.js ${versionIn(run, 'node')},
+  const count = runs.length === 1 ? 'one run' : `${runs.length} runs`;
+  return `These figures are from ${count} of kvraft ${versionIn(run, 'kvraft')} on Node.js ${versionIn(run, 'node')},
     with default settings${history}, beside ${others}. All servers and the client share ${machine.cores} cores
     (${machine.processor}), ${machine.memoryGib} GiB of memory and a disk that syncs in
-    ${machine.syncP50Ms.toFixed(2)} ms. The load average before the run was ${machine.loadAverage}.`;
+    ${machine.syncP50Ms.toFixed(2)} ms.`;
 }
 
-export const turnsText = ({ settings: { rounds, seconds, warmUp } }: Run): string =>
-  `${rounds === 1 ? 'from one turn' : `the median of ${rounds} turns`} of ${seconds} s, after ${warmUp} s of warm-up`;
+export function turnsText(runs: Runs): string {
+  const { rounds, seconds } = runs[0].settings;
+  const turns = rounds * runs.length;
+  return `${turns === 1 ? 'from one turn' : `the median of ${turns} turns`} of ${seconds} s, after a warm-up`;
+}

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { allRows } from '../rows/rows.ts';
 import type { Round } from '../rows/sample.ts';
 import { pages, pageText } from './pages.ts';
-import { fileOf, partRows, parts, partsOf, readRecord, type Run } from './record.ts';
+import { fileOf, partRows, parts, partsOf, readRecord, type Run, type Runs } from './record.ts';
 import { readmeSection, resultsSection } from './sections.ts';
 
 const record = readRecord();
@@ -36,7 +36,7 @@ const runOf = (samples: Samples, version = '9.9.9'): Run => ({
     ...{ syncP50Ms: 1, syncP99Ms: 1, loadAverage: 0 },
   },
   versions: { kvraft: version, 'valkey-async': '1.1.1' },
-  settings: { rounds: 3, seconds: 11, warmUp: 1, tailSeconds: 777 },
+  settings: { rounds: 3, seconds: 11, warmUp: 1 },
   rows: Object.entries(samples).map(([id, rounds]) => ({
     id,
     rounds: rounds.map((round): Round =>
@@ -54,83 +54,113 @@ const phases = (perSecond: number, cpuUs: number) => ({
   ...{ processedPerSecond: perSecond, processedLeaderCpuUs: 4 * cpuUs, processedFollowerCpuUs: cpuUs },
 });
 
-const local = runOf({
-  bullmq: [{ 'kvraft-redis': phases(1_000, 100), valkey: phases(4_000, 20) }],
-  'write-50': [{ 'kvraft-redis': { perSecond: 100 }, valkey: { perSecond: 200 } }],
-});
+const local: Runs = [runOf({ bullmq: [{ 'kvraft-redis': phases(1_000, 100), valkey: phases(4_000, 20) }] })];
 
-const ordinary = (ms: number) => ({
-  setP50Ms: ms,
-  setMaxMs: 10 * ms,
-  getP50Ms: ms / 10,
-  cpuPercent: 20 * ms,
-});
+const cloud: Runs = [
+  runOf({
+    'cloud-set': [
+      {
+        'kvraft-redis': { perSecond: 1_000 },
+        'valkey-async': { perSecond: 2_000 },
+        valkey: { perSecond: 500 },
+      },
+    ],
+    'cloud-ordinary': [
+      { 'kvraft-leases': { getP50Ms: 1 }, 'valkey-async': { getP50Ms: 1 } },
+      { 'kvraft-leases': { getP50Ms: 2 }, 'valkey-async': { getP50Ms: 4 } },
+      { 'kvraft-leases': { getP50Ms: 6 }, 'valkey-async': { getP50Ms: 4 } },
+    ],
+  }),
+];
 
-const cloud = runOf({
-  'cloud-set': [
-    {
-      ...{ 'kvraft-redis': { perSecond: 1_000 }, 'valkey-async': { perSecond: 2_000 } },
-      ...{ valkey: { perSecond: 500 }, kvrocks: { perSecond: 250 } },
-    },
-  ],
-  'cloud-ordinary': [
-    { 'kvraft-redis': ordinary(1), 'kvraft-leases': ordinary(1), 'valkey-async': ordinary(1) },
-    { 'kvraft-redis': ordinary(2), 'kvraft-leases': ordinary(1), 'valkey-async': ordinary(4) },
-    { 'kvraft-redis': ordinary(6), 'kvraft-leases': ordinary(1), 'valkey-async': ordinary(4) },
-  ],
-});
+/** A run in which kvraft has these GET rates, and Valkey 1,000 in each turn. */
+const gets = (...rates: number[]): Run =>
+  runOf({
+    'single-get': rates.map((perSecond) => ({
+      'kvraft-single': { perSecond },
+      'valkey-alone': { perSecond: 1_000 },
+      'floor-reads': { perSecond: 800 },
+    })),
+  });
+
+const kills = (ms: number, version?: string): Run =>
+  runOf({ kill: [{ kvraft: { toNextMs: ms }, etcd: { toNextMs: 1_000 } }] }, version);
 
 test('the tables derive ratios and capacities from the samples, and mark missing figures', () => {
   assertShows(
     resultsSection({ local }),
-    '| BullMQ jobs added | 3,000 | 12,000 | 0.25 | 100; 50 | 20; 10 |',
-    '| BullMQ jobs, added and processed | 750 | 2,000 |',
-    '| GET | – | – | – | –; – | –; – |',
-    'and kvraft 100. The median ratio of their turns is 0.50',
+    '| BullMQ jobs added | 3,000 | 12,000 | 0.25 |',
+    '| BullMQ jobs, added and processed | 2,000 |',
+    '| GET | – | – | – |',
   );
 });
 
-test('a maximum is that of all turns, and a ratio is the median of the ratios in each round', () => {
+test('a ratio is the median of the ratios in each round, with their range', () => {
   assertShows(
     resultsSection({ cloud }),
-    '| kvraft | 2.0 | – | – | 60 | 0.20 | – | – | – | 40 |',
-    '| Valkey | 4.0 | – | – | 40 | 0.40 | – | – | – | 80 |',
-    '| Ratio to Valkey | 1.00 |  |  |  | 1.00 |  |  |  | 1.00 |',
-    '| The same with `leaseReads` | 0.25 |',
+    '| kvraft with `leaseReads` | – | – | 2.0 | – | – |',
+    '| Valkey | – | – | 4.0 | – | – |',
+    '| The same with `leaseReads` | – |  | 1.00 (0.50–1.50) |  | – |',
   );
 });
 
-test('each part states its own version and effort, and a missing part is left out', () => {
-  const tail = runOf({ 'cloud-tail': [{ 'kvraft-redis': { calmMaxMs: 11 } }] }, '8.8.8');
-  const failover = runOf({ kill: [{ kvraft: { toNextMs: 100 }, etcd: { toNextMs: 1_000 } }] }, '7.7.7');
-  const section = resultsSection({ tail, failover });
+test('runs that agree give the median and the range of all their turns', () => {
   assertShows(
-    section,
-    'kvraft 8.8.8',
-    'Valkey 1.1.1',
-    'one turn of 777 s',
-    '11 ms for kvraft,',
-    'sync time is simulated',
+    resultsSection({ single: [gets(400, 500, 520), gets(560, 590, 900)] }),
+    'from 2 runs of',
+    'the median of 6 turns',
+    '| GET, one at a time | 540 | 1,000 | 0.54 (0.40–0.90) | 0.80 |',
   );
-  assertShows(section, 'kvraft 7.7.7', '| Failover, ms | 100 | 1,000 | 0.10 |');
-  assert.doesNotMatch(section, /local disk|Throughput|\| Valkey/);
+});
+
+test('runs that disagree give both results, and no median', () => {
+  const single: Runs = [gets(600, 610, 620), gets(400, 500, 700)];
+  assertShows(
+    resultsSection({ single }),
+    '| GET, one at a time | 500 to 610 | 1,000 | 0.50 to 0.61 | 0.80 |',
+  );
+  assertShows(
+    readmeSection({ single, local }),
+    '| GET, one at a time | 500 to 610 | Valkey: 1,000 | 0.50 to 0.61 |',
+  );
+});
+
+test('a figure that one run lacks is not published', () => {
+  assertShows(resultsSection({ single: [gets(500), gets()] }), '| GET, one at a time | – | – | – | – |');
+});
+
+test('each part states its own version, and a missing part is left out', () => {
+  const dump = [{ 'kvraft-single': { startSeconds: 20 }, 'valkey-alone': { startSeconds: 4 } }];
+  const section = resultsSection({
+    start: [runOf({ 'million-start-dump': dump }, '8.8.8')],
+    failover: [kills(100, '7.7.7'), kills(110, '7.7.7')],
+  });
+  assertShows(section, 'one run of kvraft 8.8.8', 'Valkey 1.1.1', '| From a dump | 20 | 4.0 | 5.00 |');
+  assertShows(section, 'kvraft 7.7.7', 'A failover takes 105 (100–110) ms', 'median of 2 kills');
+  assert.doesNotMatch(section, /swap costs|local disk|cloud disk|Memory/);
   assert.equal(resultsSection({}), '');
-  assert.doesNotMatch(readmeSection({ local }), /cloud/i);
+  assert.doesNotMatch(readmeSection({ local }), /cloud|One server/i);
 });
 
 test('the README shows both disks and both kinds of Valkey, and says that one disk is simulated', () => {
   assertShows(
     readmeSection({ local, cloud }),
     'The cloud disk is simulated',
-    '| SET | 100 | Valkey with `WAITAOF`: 200 | 0.50 |',
+    '| SET | 1,000 | Valkey with `WAITAOF`: 500 | 2.00 |',
     '| SET | 1,000 | Valkey: 2,000 | 0.50 |',
     '| CPU of all servers, % of a core |',
     'about 750 BullMQ jobs',
   );
 });
 
-test('a report replaces only the parts of which it has all rows', () => {
-  const found = partsOf(runOf({ 'cloud-set': [], 'cloud-tail': [] }));
-  assert.deepEqual(found, { tail: runOf({ 'cloud-tail': [] }) });
-  assert.throws(() => partsOf(cloud), /all rows of at least one part/);
+test('reports replace only the parts of which they have all rows', () => {
+  const withMore = (run: Run): Run => ({ ...run, rows: [...run.rows, { id: 'cloud-set', rounds: [] }] });
+  assert.deepEqual(partsOf([withMore(kills(1)), withMore(kills(2))]), { failover: [kills(1), kills(2)] });
+  assert.throws(() => partsOf([gets(1), gets(2)]), /all rows of at least one part/);
+});
+
+test('a part is recorded only from two separate runs of the same build', () => {
+  assert.throws(() => partsOf([kills(1)]), /"failover" needs the reports of at least two/);
+  assert.throws(() => partsOf([kills(1), kills(1)]), /two separate runs/);
+  assert.throws(() => partsOf([kills(1), kills(2, '1.0.0')]), /differ in their versions/);
 });

@@ -1,42 +1,44 @@
 /** The generated sections of docs/performance.md and the README. A part that the record lacks is left out. */
 import { markdown } from '../report/table.ts';
-import { cloudSection, cloudSummary, ordinaryCosts } from './cloud-disk.ts';
+import { cloudRates, cloudSection, ordinaryCpu } from './cloud-disk.ts';
 import { failoverSection } from './failover.ts';
 import { comparisonLine, versionIn, type Comparison } from './figures.ts';
-import { jobsPerSecondText, localRates, localSection } from './local-disk.ts';
-import type { Run, Runs } from './record.ts';
+import { footprintSection } from './footprint.ts';
+import { jobsPerSecondText, localSection, localSummary } from './local-disk.ts';
+import type { Parts, Run, Runs } from './record.ts';
+import { singleSection, singleSummary } from './single-server.ts';
 
 const joined = (paragraphs: readonly string[]): string => paragraphs.join('\n\n').replaceAll(/\n +/g, ' ');
 
-export const resultsSection = (runs: Runs): string =>
+export const resultsSection = (parts: Parts): string =>
   joined([
-    ...(runs.local ? localSection(runs.local) : []),
-    ...cloudSection(runs),
-    ...(runs.failover ? failoverSection(runs.failover) : []),
+    ...singleSection(parts),
+    ...(parts.local ? localSection(parts.local) : []),
+    ...(parts.cloud ? cloudSection(parts.cloud) : []),
+    ...(parts.failover ? failoverSection(parts.failover) : []),
+    ...(parts.footprint ? footprintSection(parts.footprint) : []),
   ]);
 
-const group = (run: Run, title: string, comparisons: readonly Comparison[]): string[][] => [
-  [`**${title}**`, '', '', ''],
-  ...comparisons.map((comparison) => comparisonLine(run, comparison)),
-];
+const group = (runs: Runs | undefined, title: string, comparisons: readonly Comparison[]): string[][] =>
+  runs ? [[`**${title}**`, '', '', ''], ...comparisons.map((each) => comparisonLine(runs, each))] : [];
 
-export function readmeSection({ local, cloud }: Runs): string {
+export function readmeSection({ single, local, cloud }: Parts): string {
   if (local === undefined) return '';
   const lines = [
-    ...group(local, 'Local disk, per second', localRates(local)),
-    ...(cloud ? group(cloud, 'Cloud disk, per second', cloudSummary) : []),
-    ...(cloud ? group(cloud, 'Cloud disk, at 1,000 requests/s', ordinaryCosts.slice(-1)) : []),
+    ...group(single, 'One server, per second', singleSummary),
+    ...group(local, 'Three servers, per second', localSummary),
+    ...group(cloud, 'Three on a cloud disk, per second', cloudRates),
+    ...group(cloud, 'The same, at 1,000 requests/s', [ordinaryCpu]),
   ];
-  const simulation = cloud
-    ? 'The cloud disk is simulated: 2 ms are added to every sync. kvraft is slower where the ratio of a rate is below 1, or that of a time is above 1.'
-    : 'kvraft is slower where the ratio is below 1.';
-  const ofBoth = (of: (run: Run) => unknown): string =>
-    [...new Set([local, cloud ?? local].map(of))].join(' or ');
-  const cores = ofBoth(({ machine }) => machine.cores);
+  const ofAll = (of: (run: Run) => unknown): string =>
+    [...new Set([single, local, cloud].flatMap((runs) => runs ?? []).map(of))].join(' or ');
+  const cores = ofAll(({ machine }) => machine.cores);
+  const simulation = cloud ? 'The cloud disk is simulated: 2 ms are added to every sync.' : '';
   return joined([
-    `Three servers and the client share ${cores} cores, on Node.js ${ofBoth((run) => versionIn(run, 'node'))}. The same
-      client drives both stores. They take turns, and a ratio is the median over the turns, so it can differ from the
-      quotient of the two medians. ${simulation}`,
+    `The servers and the client share ${cores} cores, on Node.js ${ofAll((run) => versionIn(run, 'node'))}. The stores
+      take turns under the same client. A ratio is the median over the turns, with their range, and "2 to 3" means that
+      two runs disagreed. kvraft is slower where the ratio of a rate is below 1, or that of a time is above 1.
+      ${simulation}`,
     markdown([['Workload', 'kvraft', 'Other store', 'Ratio'], ...lines]),
     `A queue must both add and process each job, so plan with **about ${jobsPerSecondText(local)} BullMQ jobs per second**
       for one cluster on such a machine with a local disk.`,
