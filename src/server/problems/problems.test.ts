@@ -1,152 +1,45 @@
+/** Each rule finds its problem, and the manual describes it. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import type { ImporterReport } from '../../api/redis/import.ts';
 import { PROBLEMS_PAGE, problemsPage } from '#test/support/problems-reference.js';
 import type { Problem } from '../../api/http/problems.ts';
-import { certificateFault } from '../../common/tls/tls-faults.ts';
-import type { TlsMode } from '../../common/tls/tls-mode.ts';
-import type { HealthStatus } from '../../replication/replica/fitness/health.ts';
-import { Permissions } from '../../state/access/permissions.ts';
-import { halfRestored } from '../../state/backup/restore.ts';
-import type { OpenPort } from '../security/reach.ts';
-import type { ConfiguredSettings } from '../status/configured-settings.ts';
-import type { MemberRow, MonitorStatus } from '../status/member-status.ts';
-import type { IntegrityStatus } from '../status/parts.ts';
-import { describeCurrentTolerance } from '../status/resilience.ts';
-import { visibleStatus, type Observation, type ServerStatus } from '../status/status.ts';
+import { type Observation } from '../status/status.ts';
 import { OLD_COPIES_TAKE_SPACE } from '../status/subsystems/space.ts';
 import { LOADING } from '../status/subsystems/access.ts';
 import { findProblems, RULES, type ProblemCode } from './problems.ts';
-
-const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
-const NOW = 1_000 * DAY;
-
-/** How a member differs from a healthy one of a cluster that server 0 leads. */
-type Change<Status = ServerStatus> = Partial<Status> | 'down' | 'refused' | 'silent' | 'expired';
-
-function rowOf<Status>(id: number, change: Change<Status>, healthy: object): MemberRow<Status> {
-  if (change === 'down') return { id, up: false };
-  if (change === 'silent') return { id, up: false, reason: 'timed out' };
-  if (change === 'expired') return { id, up: false, reason: certificateFault('CERT_HAS_EXPIRED') };
-  if (change === 'refused') return { id, up: false, refused: true, reason: 'wrong secret' };
-  const common = { term: 3, leaderId: 0, commitIndex: 50_000, clusterId: 'c', waiting: '', program: '0.4.0' };
-  return { id, up: true, ...common, ...healthy, ...change };
-}
-
-function cluster(...changes: Change[]): Observation {
-  const healthy = { lastApplied: 50_000, voters: changes.map((_, id) => id), learners: [], refusal: '' };
-  const servers = changes.map((change, id) => rowOf(id, change, healthy));
-  return { engine: 'raft', servers, monitors: [], nowMs: NOW, optionsText: '' };
-}
-
-/** A cluster whose leader assigns the votes. */
-function assigned(voters: number[], ...changes: Change[]): Observation {
-  const at = { host: 'redis', logPort: 6_379, clients: ['redis:6379'] };
-  const places = changes.map((_, id) => ({ id, at, voting: { replicasMin: 0 } }));
-  const learners = places.flatMap(({ id }) => (voters.includes(id) ? [] : id));
-  return cluster(...changes.map((each) => (typeof each === 'string' ? each : { voters, learners, places })));
-}
-
-const importing = (state: ImporterReport['state'], fault: string, ageMs: number): Observation =>
-  cluster({ importedDatabases: [0], importer: { state, fault, ageMs } });
-
-const primaryBackup = (changes: Change[], ...monitors: Change<MonitorStatus>[]): Observation => ({
-  ...cluster(...changes),
-  engine: 'primary-backup',
-  monitors: monitors.map((change, id) => rowOf(id, change, { inSync: true })),
-});
-
-const integrity = (change: Partial<IntegrityStatus>): { integrity: IntegrityStatus } => ({
-  integrity: {
-    ...{ damage: '', isQuarantined: false, repairObstacle: '', lastRepair: null, disputedIndex: null },
-    ...{ lastScrubAt: null, scrubbedBytes: 0, confirmedIndex: 0 },
-    ...change,
-  },
-});
-
-const configured = (configuredSettings: ConfiguredSettings, release = 5): Change => ({
-  configuredSettings,
-  release,
-});
-
-const stopped = {
-  lastApplied: 49_999,
-  ...integrity({
-    damage: 'cannot apply',
-    isQuarantined: true,
-    fatalRequest: { position: '50000:2:3', command: 'evalsha', key: 'k', user: 'ada', cause: 'throws x' },
-  }),
-};
-
-const health = (change: Partial<HealthStatus>): Partial<ServerStatus> => ({
-  health: {
-    ...{ slowdown: null, syncMs: 3_000, pausedPercent: 80, uncommittedMs: 7_000, isCommitStalled: false },
-    ...{ applyLagMs: 0, followers: [], handover: null },
-    ...change,
-  },
-});
-const hung = health({ slowdown: 'disk-hung' });
-const seesFollower = (condition: 'ok' | 'lagging' | 'silent'): Partial<ServerStatus> =>
-  health({ followers: [{ id: 1, lagMs: 9_000, condition }] });
-
-const certificate = (leftMs: number, lifetimeMs: number, file: 'cert' | 'ca' = 'cert'): Change => ({
-  tls: {
-    mode: 'require',
-    certificates: [{ file, validFromMs: NOW + leftMs - lifetimeMs, validToMs: NOW + leftMs }],
-  },
-});
-
-const failing = (task: string, peer = 1): Pick<ServerStatus, 'failures'> => ({
-  failures: [{ task, peer, cause: 'EIO', count: 3 }],
-});
-
-const verified = (ageMs: number, failure: string) => ({
-  backupReport: { verification: { everyMs: DAY, triedAtMs: NOW - ageMs, passedAtMs: null, failure } },
-});
-
-const schedule = (ageMs: number, everyMs: number): Change => ({
-  lastBackupAt: NOW - ageMs,
-  backupSchedule: { takenAtMs: NOW - ageMs, everyMs },
-});
-
-const refused = (ageMs: number): Change => ({
-  recentRefusals: [{ limit: 'rateQuota', ageMs, remedy: 'raise the quota with kvraft quota set --requests' }],
-});
-
-const low = (resource: string, used = 100): Partial<ServerStatus> => ({
-  lowResources: [{ resource: resource as never, used, limit: 100 }],
-});
-const full = { refusal: 'the disk is full' };
-
-const open = (kind: OpenPort['kind'], ...ports: number[]): Change => ({
-  openPorts: ports.map((port) => ({ kind, port })),
-});
-
-const mode = (mode: TlsMode): { tls: { mode: TlsMode } } => ({ tls: { mode } });
-const legacy = (isAdmitted: boolean, ...clients: object[]): Change => {
-  const client = {
-    address: '10.0.0.5',
-    protocol: 'redis',
-    reason: 'plaintext',
-    isRefused: false,
-    agoMs: 2_000,
-  } as const;
-  return {
-    legacy: { isAdmitted, isOpen: false, clients: clients.map((change) => ({ ...client, ...change })) },
-  };
-};
-const leaderless = { leaderId: null };
-const empty = {
-  ...{ term: 0, leaderId: null, commitIndex: 0, lastApplied: 0, clusterId: '' },
-  waiting: 'for the log entries of cluster c',
-};
-const restoring = { waiting: halfRestored().message };
-const place = { host: 'new', logPort: 1, clients: [] };
-
-const textOf = ({ severity, servers, summary, nextStep }: Problem): string =>
-  `${severity} [${servers.join()}] ${summary} => ${nextStep}`;
-const codesOf = (observation: Observation): string[] => findProblems(observation).map(({ code }) => code);
+import {
+  DAY,
+  HOUR,
+  MINUTE,
+  NOW,
+  assigned,
+  certificate,
+  cluster,
+  codesOf,
+  configured,
+  empty,
+  failing,
+  full,
+  health,
+  hung,
+  importing,
+  integrity,
+  leaderless,
+  legacy,
+  low,
+  mode,
+  open,
+  place,
+  primaryBackup,
+  refused,
+  restoring,
+  schedule,
+  seesFollower,
+  stopped,
+  textOf,
+  verified,
+} from '#test/support/server/problems/observations.js';
 
 /** A cluster, the problem that it has, and the codes of the other problems that it must also have. */
 type Case = readonly [Observation, RegExp, ...ProblemCode[]];
@@ -680,144 +573,4 @@ test('the line in the manual names every severity that a problem has', () => {
     const row = RULES[code as ProblemCode];
     assert.match(`${row.severity} ${row.meaning}`, new RegExp(severity, 'i'), code);
   }
-});
-
-test('only administrators see the key and the user of a fatal request', () => {
-  const enforcedPermissions = new Permissions([{ read: [''], write: [''], manage: [] }]);
-  const visible = visibleStatus(stopped as ServerStatus, { enforcedPermissions });
-  const problems = findProblems(cluster(visible));
-  assert.equal(problems[0]?.code, 'fatal-request');
-  assert.doesNotMatch(JSON.stringify([visible, problems]), /evalsha|ada|"k\b|throws/);
-});
-
-test('a healthy cluster has no problems', () => {
-  for (const observation of [
-    cluster({}),
-    cluster({ keys: 0 }),
-    cluster({ keys: 1, backupLagMs: 0 }),
-    cluster({ keys: 1, voters: [0], learners: [1] }, {}),
-    cluster({}, { lastApplied: 40_000, clockSkewMs: 1_000 }, { clockSkewMs: null }),
-    cluster(seesFollower('ok'), { lastApplied: 0 }),
-    cluster({ voters: [0], learners: [1] }, {}),
-    cluster({ lastBackupAt: null, backupLagMs: null, backupSchedule: null, diskSpace: 'ample' }),
-    cluster({ backupLagMs: 2 * MINUTE }),
-    cluster(verified(2 * DAY, '')),
-    cluster({ lastBackupAt: NOW - 26 * HOUR }),
-    cluster(schedule(7 * DAY + HOUR, 7 * DAY)),
-    cluster(schedule(MINUTE, 1_000)),
-    cluster(certificate(31 * DAY, 3_650 * DAY)),
-    cluster(certificate(8 * HOUR, DAY)),
-    cluster(integrity({ lastRepair: { at: NOW - DAY, damage: '' } })),
-    // Only the leader knows the current state.
-    cluster(configured({}), configured({ historyMsMax: 1_000 }), configured({ historyMsMax: 2_000 })),
-    cluster({}, { ...restoring, refusesNewData: true, backupLagMs: DAY, importedDatabases: [0] }),
-    primaryBackup([{}], { inSync: false }),
-    primaryBackup([{ voters: [0, 1] }, {}, { lastApplied: 0 }], {}),
-  ])
-    assert.deepEqual(findProblems(observation), []);
-});
-
-test('servers that are about to bootstrap a cluster have not lost their data', () => {
-  const founder = { ...empty, waiting: 'for server 2 to connect, to bootstrap a new cluster' };
-  assert.deepEqual(codesOf(cluster(founder, founder, 'down')), [
-    'no-leader',
-    'server-down',
-    'server-waiting',
-    'server-waiting',
-  ]);
-});
-
-test('a server that has yet to receive the users is not reported as closed', () => {
-  const rebuilding = { closed: 'no users', waiting: "for the leader to send it the cluster's state" };
-  assert.deepEqual(codesOf(cluster({}, {}, rebuilding)), ['server-waiting']);
-  assert.deepEqual(
-    codesOf(primaryBackup([{ voters: [0, 1] }, {}, { closed: 'no users', lastApplied: 0 }], {})),
-    [],
-  );
-});
-
-test('without a leader, the most up-to-date server speaks for the cluster', () => {
-  const behind = { ...leaderless, commitIndex: 5, voters: [0, 1, 2, 3] };
-  const observation = cluster(behind, { ...leaderless, backupLagMs: DAY }, leaderless);
-  assert.deepEqual(codesOf(observation), ['no-leader', 'backup-lagging']);
-});
-
-test('a stalled disk comes before the outage that it causes', () => {
-  assert.deepEqual(codesOf(cluster(health({ isCommitStalled: true }), hung)), [
-    'disk-stalled',
-    'commit-stalled',
-  ]);
-  assert.deepEqual(codesOf(cluster({ ...hung, ...leaderless })), ['disk-stalled', 'no-leader']);
-});
-
-test('only servers that could take over count towards the fault tolerance', () => {
-  for (const { servers, engine } of [
-    cluster({}, hung, {}),
-    cluster({}, integrity({ isQuarantined: true }), {}),
-    cluster({}, health({ applyLagMs: 8_000 }), {}),
-    cluster(seesFollower('silent'), {}, {}),
-    primaryBackup([{}, hung]),
-  ])
-    assert.match(describeCurrentTolerance(servers, engine), /^1 of .* tolerates no failure$/);
-  const { servers } = cluster({}, health({ slowdown: 'disk-slow' }), {});
-  assert.match(describeCurrentTolerance(servers, 'raft'), /tolerates 1 failure$/);
-});
-
-test('a leader that only the caller cannot reach is not reported as missing', () => {
-  assert.deepEqual(codesOf(cluster('refused', {}, {})), ['connection-refused']);
-  assert.deepEqual(codesOf(primaryBackup(['refused', {}])), ['connection-refused']);
-  assert.deepEqual(codesOf(cluster('refused', leaderless, leaderless)), ['no-leader', 'connection-refused']);
-  const observation = cluster({}, {}, {});
-  const servers = observation.servers.with(0, { id: 0, up: false, reason: 'timed out' });
-  assert.match(
-    findProblems({ ...observation, servers })
-      .map(textOf)
-      .join(),
-    /^warning .* still follow it/,
-  );
-});
-
-test('the most severe problems come first', () => {
-  const observation = cluster({ lastBackupAt: 0, refusesNewData: true, clockSkewMs: 5_000 }, {}, 'down');
-  assert.deepEqual(codesOf(observation), ['cluster-full', 'server-down', 'clock-skew', 'backup-old']);
-});
-
-test('a user sees only the quotas and imports of keys that the user can read, and no details of damage', () => {
-  const observation = cluster({
-    ...(integrity({ damage: 'the key secret/1' }) as object),
-    nearlyUsedQuotas: ['own/', 'secret/'].map((prefix) => ({ prefix, unit: 'keys', used: 1, limit: 1 })),
-    importedDatabases: [1, 7],
-    failures: [{ task: 'users', cause: 'secret', count: 1 }],
-    failedLogins: [{ user: 'secret', address: '::1', count: 9 }],
-  });
-  const enforcedPermissions = new Permissions([{ read: ['own/', 'redis/1/'], write: [], manage: [] }]);
-  const servers = observation.servers.map((row) =>
-    row.up ? { ...visibleStatus(row, { enforcedPermissions }), up: row.up } : row,
-  );
-  const text = findProblems({ ...observation, servers })
-    .map(textOf)
-    .join('\n');
-  assert.match(text, /is damaged[^]*"own\/"[^]*database 1 read-only/);
-  assert.doesNotMatch(text, /secret/);
-});
-
-test('a failing task is not reported if another problem explains it', () => {
-  const codesOf = (...changes: Change[]): string[] =>
-    findProblems(cluster(...changes)).map(({ code }) => code);
-  assert.deepEqual(codesOf({}, 'down', failing('peer-connection')), ['server-down']);
-  assert.deepEqual(codesOf({}, { uptimeMs: 500 }, failing('peer-connection')), []);
-  assert.deepEqual(codesOf({}, { leaderId: null }, failing('peer-connection')), ['server-isolated']);
-  assert.deepEqual(codesOf(failing('snapshot-send'), 'down', {}), ['server-down']);
-  assert.deepEqual(codesOf(failing('peer-handshake'), { clusterId: '' }, {}), ['server-without-data']);
-  assert.deepEqual(codesOf(failing('peer-handshake'), { clusterId: 'd' }, {}), ['different-clusters']);
-});
-
-test('deleting keys is not advised while the cluster cannot commit a removal', () => {
-  const deletable = { ...full, spaceRemedy: 'delete' } as const;
-  const stuck = { ...full, spaceRemedy: 'add-space' } as const;
-  const advises = (...changes: Change[]): boolean =>
-    findProblems(cluster(...changes)).some((problem) => textOf(problem).includes('if you can do neither'));
-  assert.equal(advises(deletable, deletable, stuck), true);
-  assert.equal(advises(stuck, deletable, deletable), false);
-  assert.equal(advises(deletable, stuck, integrity({ lacksSpaceToCatchUp: true })), false);
 });
