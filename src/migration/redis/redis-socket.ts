@@ -103,7 +103,7 @@ export class RedisSocket {
     this.#ticks = setInterval(
       () => {
         if (++this.#silentTicks > TIMEOUT_TICKS && (this.#pending.length > 0 || this.#isStreaming))
-          this.#fail(new Error('the connection timed out'));
+          this.#fail(Object.assign(new Error('the connection timed out'), { code: 'ETIMEDOUT' }));
       },
       timerDelay(timeoutMs / TIMEOUT_TICKS),
     );
@@ -174,7 +174,7 @@ export class RedisSocket {
   }
 
   close(reason = 'the connection was closed'): void {
-    this.#fail(new Error(reason));
+    this.#fail(Object.assign(new Error(reason), { code: 'ERR_SOCKET_CLOSED' }));
   }
 
   readonly #receive = (chunk: Buffer): void => {

@@ -7,6 +7,7 @@ import type { Endpoint } from '../../server/protocols/redis/cluster-view.ts';
 import { nameOf } from '../../server/protocols/redis/sentinel/addresses.ts';
 import { SentinelEvent, type Subject } from '../../server/protocols/redis/sentinel/events.ts';
 import { SILENT_MS_MIN, Switches } from '../../server/protocols/redis/sentinel/switches.ts';
+import type { Failure } from '../redis-server/outgoing.ts';
 import { Addresses } from './addresses.ts';
 import { choose, type Choice, type Observation } from './choice.ts';
 import type { GroupConfig } from './config.ts';
@@ -41,13 +42,11 @@ export interface Replica {
 }
 
 /** Suggests what to change after a failed request. */
-function adviceFor(failure: string): string {
-  if (/^(NOAUTH|WRONGPASS|ERR invalid password)/.test(failure))
+function adviceFor({ kind, message }: Failure): string {
+  if (kind === 'reset' || kind === 'tls') return '; if this lasts, check tls-replication and the TLS files';
+  if (/^(NOAUTH|WRONGPASS|ERR invalid password)/.test(message))
     return '; check sentinel auth-pass and auth-user';
-  if (failure.startsWith('NOPERM')) return '; the user of sentinel auth-user needs this command';
-  return /ECONNRESET|SSL|TLS|certificate/.test(failure)
-    ? '; if this lasts, check tls-replication and the TLS files'
-    : '';
+  return message.startsWith('NOPERM') ? '; the user of sentinel auth-user needs this command' : '';
 }
 
 /** Servers are identified by `ip:port`. Times are monotonic. */
@@ -204,7 +203,7 @@ export class Group {
     const { failure } = probe;
     this.#logFailure(
       address,
-      failure && `cannot ask ${address} for its role: ${failure}${adviceFor(failure)}`,
+      failure === null ? '' : `cannot ask ${address} for its role: ${failure.message}${adviceFor(failure)}`,
     );
     this.#update();
   }

@@ -12,9 +12,10 @@ import { ownAddressTowards } from '../../base/own-host.ts';
 import type { RedisSocket } from '../../migration/redis/redis-socket.ts';
 import { RespReader } from '../../migration/redis/resp.ts';
 import { nameOf } from '../../server/protocols/redis/sentinel/addresses.ts';
+import { failureOf } from '../redis-server/outgoing.ts';
 import type { KnownSentinel, Login } from './config.ts';
 import { FORGET_MS, TIMEOUT_MS, type Group, type GroupContext } from './group.ts';
-import { Link, reasonOf } from './link.ts';
+import { Link } from './link.ts';
 
 export const HELLO_CHANNEL = '__sentinel__:hello';
 const GREET_EVERY_MS = 2_000;
@@ -128,7 +129,7 @@ export class Peers {
     const failure = await peer.link.ask([hello === null ? ['PING'] : ['PUBLISH', HELLO_CHANNEL, hello]]).then(
       () => '',
       // A Sentinel that refuses the message is running.
-      (error: unknown) => (error instanceof ReplyError ? '' : reasonOf(error)),
+      (error: unknown) => (error instanceof ReplyError ? '' : failureOf(error).message),
     );
     peer.greetAtMs = nodeClock.monotonicMs() + GREET_EVERY_MS;
     if (failure === '') peer.repliedMs = nodeClock.monotonicMs();
@@ -174,11 +175,11 @@ export class Peers {
       channel.subscriber = null;
       this.#publishAtMs = Math.min(this.#publishAtMs, nodeClock.monotonicMs() + GREET_EVERY_MS);
       // The probes report a master that is down.
-      if (this.#hasWarned || !/^(NOPERM|ERR unknown command)/.test(reasonOf(error))) return;
+      if (this.#hasWarned || !/^(NOPERM|ERR unknown command)/.test(failureOf(error).message)) return;
       this.#hasWarned = true;
       this.#context.logger.warn(
         {},
-        `cannot find other Sentinels without PUBLISH and SUBSCRIBE on ${HELLO_CHANNEL}: ${reasonOf(error)}`,
+        `cannot find other Sentinels without PUBLISH and SUBSCRIBE on ${HELLO_CHANNEL}: ${failureOf(error).message}`,
       );
     }
   }

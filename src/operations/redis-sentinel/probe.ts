@@ -1,7 +1,8 @@
 /** Asks the server at one address for its role, again and again. */
 import { nodeClock } from '../../base/node-clock.ts';
 import type { Endpoint } from '../../server/protocols/redis/cluster-view.ts';
-import { reasonOf, type Link } from './link.ts';
+import { failureOf, type Failure } from '../redis-server/outgoing.ts';
+import type { Link } from './link.ts';
 import { parseReport, type Report } from './report.ts';
 
 /** Times are monotonic. */
@@ -12,8 +13,8 @@ export class Probe {
   report: Report | null = null;
   /** The last report, even if the server has failed since. */
   lastReport: Report | null = null;
-  /** Why the last request has failed, or an empty string. */
-  failure = '';
+  /** Why the last request has failed, or null. */
+  failure: Failure | null = null;
   /** The time of the last report, or else of the first request. */
   seenMs = nodeClock.monotonicMs();
   readonly #link: Link;
@@ -27,7 +28,7 @@ export class Probe {
   }
 
   get hasResult(): boolean {
-    return this.report !== null || this.failure !== '';
+    return this.report !== null || this.failure !== null;
   }
 
   /** How long the current request has been in flight. */
@@ -52,11 +53,11 @@ export class Probe {
       const report = parseReport((sections as string[]).join('\r\n'));
       if (report === null) throw new Error('it is neither a master nor a replica');
       this.report = this.lastReport = report;
-      this.failure = '';
+      this.failure = null;
       this.seenMs = nodeClock.monotonicMs();
     } catch (error) {
       this.report = null;
-      this.failure = reasonOf(error);
+      this.failure = failureOf(error);
     }
     this.#isAsking = false;
   }

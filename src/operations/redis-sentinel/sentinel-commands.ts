@@ -10,10 +10,11 @@ import type { Endpoint, Fields } from '../../server/protocols/redis/cluster-view
 import { nameOf } from '../../server/protocols/redis/sentinel/addresses.ts';
 import { error, matching, verbatim } from '../../server/protocols/redis/wire/resp-replies.ts';
 import { refuse } from '../redis-server/values.ts';
+import { failureOf } from '../redis-server/outgoing.ts';
 import type { Call, Command, Commands } from './command.ts';
 import { newGroup, SETTABLE } from './config.ts';
 import type { Group, Replica } from './group.ts';
-import { Link, reasonOf } from './link.ts';
+import { Link } from './link.ts';
 import type { Peer } from './peers.ts';
 import type { Monitored, Sentinel } from './sentinel.ts';
 
@@ -101,7 +102,7 @@ async function failOver({ group }: Monitored): Promise<Reply> {
     group.hurry();
     return OK;
   } catch (failure) {
-    const reason = reasonOf(failure);
+    const reason = failureOf(failure).message;
     return error(
       failure instanceof ReplyError ? reason : `ERR cannot reach ${nameOf(successor.endpoint)}: ${reason}`,
     );

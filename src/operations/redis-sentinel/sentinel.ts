@@ -51,7 +51,7 @@ export class Sentinel {
     const ownPort =
       config.announced.port || (config.process.replication.usesTls && tls.port) || port || tls.port;
     this.#context = {
-      ...{ dial: dialer(config), logger, announcesHostnames: config.announcesHostnames },
+      ...{ dial: dialer(config, logger), logger, announcesHostnames: config.announcesHostnames },
       clientName: `sentinel-${this.id.slice(0, 8)}`,
       own: { host: config.announced.host, port: ownPort, id: this.id },
       login: config.login.password === '' ? { username: '', password } : config.login,

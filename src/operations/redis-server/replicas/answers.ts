@@ -73,7 +73,7 @@ export class Answers {
       throw invalid(
         'only one of the two servers has tls-replication yes with a tls-ca-cert-file: give both the same',
       );
-    const cause = await whyUnreachable({ host, port }, credentials.tls);
+    const cause = await whyUnreachable({ host, port }, credentials);
     if (cause !== null)
       throw invalid(
         `it cannot connect back to this server at ${addressText({ host, port })} (${cause}): open that port to the other servers, or set replica-announce-ip and replica-announce-port`,
