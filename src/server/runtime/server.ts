@@ -1,4 +1,4 @@
-import { KvraftError } from '../../common/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
 import type { ExceptionLog } from '../../common/guard.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -469,6 +469,8 @@ export class Server implements OpenServer {
       this.#cancelStartupLog = whenCaughtUp({ replica, isBlank: this.isBlank, clock: nodeClock }, () =>
         logReach(logger, this.#reach),
       );
+    if (this.#setup.isRedisOnly || this.#own.listeners.some(({ protocol }) => protocol === 'redis'))
+      this.#loadLua();
     await this.#listeners.start();
     this.admin.open();
     this.#advancePeerTls();
@@ -477,6 +479,15 @@ export class Server implements OpenServer {
     if (!isRaft(replica)) return;
     replica.engine.onReplaced = () => this.#letClientsGo();
     if (replica.engine.isReplaced) this.#letClientsGo();
+  }
+
+  /** A server that cannot run scripts can still serve all other commands. */
+  #loadLua(): void {
+    try {
+      this.#open.machine.loadLua();
+    } catch (error) {
+      this.#setup.logger.warn({}, messageOf(error));
+    }
   }
 
   #advancePeerTls(): void {

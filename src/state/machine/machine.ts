@@ -45,8 +45,9 @@ import type { RecordView } from '../format/records.ts';
 import { decodeRecord, decodeWithHistory, inLogTime, timeBase, valueBytes } from '../format/records.ts';
 import { recoverState } from './recovery.ts';
 import type { RedisExecutor } from '../redis/executor.ts';
+import { luaEngine } from '../redis/lua/load.ts';
 import type { PubSubView } from '../redis/pubsub.ts';
-import type { ChosenSettings, SettingValues } from '../../api/settings.ts';
+import { DEFAULT_SETTINGS, type ChosenSettings, type SettingValues } from '../../api/settings.ts';
 import { failed, type OpResult, type Reply } from '../../api/replies.ts';
 import { runBatch, type OperationGate, type OperationTimer } from '../txn/batch.ts';
 import type { SessionVerdict } from '../sessions/sessions.ts';
@@ -193,6 +194,14 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** See `recoverState`. This is not a command: the caller must ensure that other replicas start from a snapshot. */
   recover(version: number, stampMs: number): void {
     recoverState(this.#parts, version, stampMs);
+  }
+
+  /** Does the work that would otherwise delay the first script, and all requests behind it. Throws if Lua cannot be loaded. */
+  loadLua(): void {
+    // A new cluster is at release 1 until it has applied its first entries, and has no Redis commands before then.
+    const isNew = !supports(this.#release, 'redis');
+    const { redisScriptBytesMax } = isNew ? DEFAULT_SETTINGS : this.settings;
+    luaEngine(() => undefined, redisScriptBytesMax, isNew || supports(this.#release, 'functions'));
   }
 
   /** Direct access to the storage and the caches, only for tests. */

@@ -36,6 +36,10 @@ test('the WebAssembly file is the one that wrote the logs of release 3', () => {
   );
 });
 
+test('the instrumented module has not changed, which could change the results of scripts', () => {
+  assert.equal(createHash('sha1').update(wasm).digest('hex'), '0f8f9f3f43e3e8b0e3eb775770b3c4c7d03aaeb3');
+});
+
 test('replies and work do not depend on what an engine has run or cached', () => {
   const prng = createPrng(1);
   const cases = [REVEALING, ...fixedCases, ...Array.from({ length: 200 }, () => randomCase(prng))];

@@ -13,7 +13,8 @@ import { assert } from '../../../base/assert.ts';
 
 const KIB = 1024;
 const PAGE_BYTES = 64 * KIB;
-const INSTRUCTIONS_PER_PULSE = 256;
+/** More than the largest rewritten function takes. */
+const FUNCTION_BYTES_MAX = 64 * KIB;
 
 /** Addresses in the memory of the rewritten module, in ascending order. */
 export const layout = {
@@ -114,6 +115,15 @@ function depthOf(index: number): number {
   return index === func.luaD_precall ? 10 : index === func.luaD_rawrunprotected ? 5 : 1;
 }
 
+/** For each opcode, the number of its LEB128 operands. */
+const LEB_OPERANDS = /* @__PURE__ */ Uint8Array.from({ length: 256 }, (_, code) => {
+  if (code === op.callIndirect || (code >= op.load && code <= op.lastStore)) return 2;
+  const isBlock = code >= op.block && code <= op.if;
+  const isVariable = code >= op.get && code <= op.globalSet;
+  const others: Code = [op.br, op.brIf, op.call, op.i32, op.i64, op.prefix];
+  return Number(isBlock || isVariable || others.includes(code));
+});
+
 class Reader {
   readonly bytes: Uint8Array;
   at = 0;
@@ -143,19 +153,14 @@ class Reader {
     return Array.from({ length: this.leb() }, (_, index) => read(index));
   }
 
-  skipOperands(code: number): void {
-    const isBlock = code >= op.block && code <= op.if;
-    const isVariable = code >= op.get && code <= op.globalSet;
-    if (isBlock || isVariable || code === op.br || code === op.brIf || code === op.call) this.leb();
-    else if (code === op.i32 || code === op.i64 || code === op.prefix) this.leb();
-    else if (code === op.callIndirect || (code >= op.load && code <= op.lastStore)) this.#skipLebs(2);
-    else if (code === op.brTable) this.#skipLebs(this.leb() + 1);
-    else if (code === op.f32) this.at += 4;
-    else if (code === op.f64) this.at += 8;
-  }
-
-  #skipLebs(length: number): void {
-    for (let i = 0; i < length; i++) this.leb();
+  /** Reads an instruction, and returns its opcode. */
+  instruction(): number {
+    const { bytes } = this;
+    const code = bytes[this.at++] as number;
+    if (code === op.f32 || code === op.f64) this.at += code === op.f32 ? 4 : 8;
+    for (let left = code === op.brTable ? this.leb() + 1 : (LEB_OPERANDS[code] as number); left > 0;)
+      if ((bytes[this.at++] as number) < 0x80) left--;
+    return code;
   }
 }
 
@@ -227,60 +232,98 @@ interface Signature {
   readonly result: number;
 }
 
-function instrumentFunction(index: number, body: Uint8Array, signature: Signature, pulse: () => void): Code {
-  const header = new Reader(body);
-  const locals = header.list(() => ({ length: header.leb(), type: header.byte() }));
-  const firstTemporary = locals.reduce((sum, { length }) => sum + length, signature.parameterCount);
+/** The code that the rewrite inserts. It depends only on the index of a function's first temporary. */
+function insertionsFor(firstTemporary: number) {
   const local = (code: number, temporary: number): Code => [code, ...leb(firstTemporary + temporary)];
-
-  const spendFuel = [
-    ...count(globals.fuel, op.sub, 1),
-    ...[op.globalGet, globals.fuel, op.i32, 0, op.ltS],
-    ...when(...call(func.refuel), op.globalSet, globals.fuel),
-  ];
   const exitIfTrue = when(...constant(EXIT_TOO_DEEP), ...call(func.exit), op.unreachable);
-  const checkStack = [op.globalGet, globals.stackPointer, ...constant(layout.stack), op.ltU, ...exitIfTrue];
   const checkAddress = [...local(op.tee, 0), op.globalGet, globals.limit, op.geU, ...when(op.unreachable)];
-  const normalizeNan = [
-    ...[...local(op.tee, 4), op.f64, ...NAN_BYTES],
-    ...[...local(op.get, 4), ...local(op.get, 4), op.f64Eq, op.select],
-  ];
+  return {
+    temporaries: TEMPORARIES.flatMap((temporary) => [1, temporary]),
+    spendFuel: [
+      ...count(globals.fuel, op.sub, 1),
+      ...[op.globalGet, globals.fuel, op.i32, 0, op.ltS],
+      ...when(...call(func.refuel), op.globalSet, globals.fuel),
+    ],
+    checkStack: [op.globalGet, globals.stackPointer, ...constant(layout.stack), op.ltU, ...exitIfTrue],
+    checkDepth: [op.globalGet, globals.depth, ...constant(DEPTH_MAX), op.gtU, ...exitIfTrue],
+    checkStore: TEMPORARY_OF_STORE.map((value) =>
+      local(op.set, value).concat(checkAddress, local(op.get, 0), local(op.get, value)),
+    ),
+    normalizeNan: [
+      ...[...local(op.tee, 4), op.f64, ...NAN_BYTES],
+      ...[...local(op.get, 4), ...local(op.get, 4), op.f64Eq, op.select],
+    ],
+  };
+}
 
-  const reader = new Reader(patchesOf(index).reduce(patch, body.subarray(header.at)));
-  const out: number[] = [];
-  let nesting = 0;
-  let isLeaf = true;
-  for (let done = 0; !reader.isDone; done++) {
-    if (done % INSTRUCTIONS_PER_PULSE === 0) pulse();
-    const start = reader.at;
-    const code = reader.byte();
-    reader.skipOperands(code);
-    if (code >= op.store && code <= op.lastStore) {
-      const value = TEMPORARY_OF_STORE[code - op.store] ?? 0;
-      out.push(...local(op.set, value), ...checkAddress, ...local(op.get, 0), ...local(op.get, value));
-    }
-    // The original body becomes a block, so that every exit passes the code after it.
-    if (code === op.return) out.push(op.br, ...leb(nesting));
-    else for (let at = start; at < reader.at; at++) out.push(reader.bytes[at] ?? 0);
+type Insertions = ReturnType<typeof insertionsFor>;
 
-    if (code >= op.block && code <= op.if) nesting++;
-    if (code === op.end) nesting--;
-    else if (code === op.loop) out.push(...spendFuel);
-    else if (code === op.call || code === op.callIndirect) isLeaf = false;
-    else if (code >= op.f64Ceil && code <= op.f64Div) out.push(...normalizeNan);
-    else if (code === op.globalSet && reader.bytes[start + 1] === globals.stackPointer)
-      out.push(...checkStack);
+/** Rewrites the functions of a module. Its code runs only once, mostly unoptimized, so it avoids spreads and copies ranges of bytes. */
+class CodeRewriter {
+  readonly #insertions: Insertions[] = [];
+  /** The instructions of the current function. */
+  readonly #out = new Uint8Array(FUNCTION_BYTES_MAX);
+  #length = 0;
+
+  /** Returns the parts of a function's entry in the code section. */
+  rewrite(index: number, body: Uint8Array, { parameterCount, result }: Signature): Uint8Array[] {
+    const header = new Reader(body);
+    const groupCount = header.leb();
+    const groupsAt = header.at;
+    let firstTemporary = parameterCount;
+    for (let group = 0; group < groupCount; group++, header.byte()) firstTemporary += header.leb();
+    const inserted = (this.#insertions[firstTemporary] ??= insertionsFor(firstTemporary));
+    const isLeaf = this.#rewriteBody(patchesOf(index).reduce(patch, body.subarray(header.at)), inserted);
+    if (!isLeaf) this.#write(count(globals.depth, op.sub, depthOf(index)));
+    this.#write([op.end]);
+    const start = leb(groupCount + TEMPORARIES.length).concat(
+      Array.from(body.subarray(groupsAt, header.at)),
+      inserted.temporaries,
+      prologueOf(index),
+      isLeaf
+        ? []
+        : inserted.spendFuel.concat(count(globals.depth, op.add, depthOf(index)), inserted.checkDepth),
+      [op.block, result],
+    );
+    return [new Uint8Array(leb(start.length + this.#length).concat(start)), this.#out.slice(0, this.#length)];
   }
 
-  const checkDepth = [op.globalGet, globals.depth, ...constant(DEPTH_MAX), op.gtU, ...exitIfTrue];
-  return [
-    ...leb(locals.length + TEMPORARIES.length),
-    ...locals.flatMap((group) => [...leb(group.length), group.type]),
-    ...TEMPORARIES.flatMap((temporary) => [1, temporary]),
-    ...prologueOf(index),
-    ...(isLeaf ? [] : [...spendFuel, ...count(globals.depth, op.add, depthOf(index)), ...checkDepth]),
-    ...[op.block, signature.result],
-  ].concat(out, isLeaf ? [] : count(globals.depth, op.sub, depthOf(index)), op.end);
+  /** Returns true if the function calls no other. */
+  #rewriteBody(bytes: Uint8Array, inserted: Insertions): boolean {
+    const reader = new Reader(bytes);
+    let [nesting, copied, isLeaf] = [0, 0, true];
+    const insert = (at: number, code: Code): void => {
+      this.#write(bytes.subarray(copied, at));
+      this.#write(code);
+      copied = at;
+    };
+    this.#length = 0;
+    while (reader.at < bytes.length) {
+      const start = reader.at;
+      const code = reader.instruction();
+      if (code >= op.store && code <= op.lastStore) insert(start, inserted.checkStore[code - op.store] ?? []);
+      else if (code >= op.block && code <= op.if) {
+        nesting++;
+        if (code === op.loop) insert(reader.at, inserted.spendFuel);
+      } else if (code === op.end) nesting--;
+      else if (code === op.call || code === op.callIndirect) isLeaf = false;
+      else if (code >= op.f64Ceil && code <= op.f64Div) insert(reader.at, inserted.normalizeNan);
+      else if (code === op.globalSet && bytes[start + 1] === globals.stackPointer)
+        insert(reader.at, inserted.checkStack);
+      else if (code === op.return) {
+        // The original body becomes a block, so that every exit passes the code after it.
+        insert(start, [op.br, ...leb(nesting)]);
+        copied = reader.at;
+      }
+    }
+    insert(bytes.length, []);
+    return isLeaf;
+  }
+
+  #write(bytes: ArrayLike<number>): void {
+    this.#out.set(bytes, this.#length);
+    this.#length += bytes.length;
+  }
 }
 
 /** Appends entries to a section that is a list. */
@@ -289,8 +332,7 @@ function extend(reader: Reader, entries: readonly Code[]): Code {
 }
 
 /**
- * `scriptBytesMax` is the memory that the module can write to. This takes about 150 ms of processor time, and calls `pulse` regularly
- * so that the server can send heartbeats.
+ * `scriptBytesMax` is the memory that the module can write to. This calls `pulse` regularly, so that the server can send heartbeats.
  */
 export function instrument(original: Uint8Array, pulse: () => void, scriptBytesMax: number): Uint8Array {
   const file = new Reader(original);
@@ -325,14 +367,15 @@ export function instrument(original: Uint8Array, pulse: () => void, scriptBytesM
       entries.push(entry('callIndirect', 0, IMPORT_COUNT + signatures.length));
       content = Uint8Array.from(extend(reader, entries));
     } else if (id === section.code) {
+      const rewriter = new CodeRewriter();
       const bodies = reader.list((index) => {
         const signature = signatures[index];
         assert(signature !== undefined, 'every function has a signature');
-        const code = instrumentFunction(IMPORT_COUNT + index, reader.take(reader.leb()), signature, pulse);
-        return Uint8Array.from(sized(code));
+        pulse();
+        return rewriter.rewrite(IMPORT_COUNT + index, reader.take(reader.leb()), signature);
       });
-      bodies.push(Uint8Array.from(sized(CALL_INDIRECT)));
-      content = Buffer.concat([Uint8Array.from(leb(bodies.length)), ...bodies]);
+      bodies.push([Uint8Array.from(sized(CALL_INDIRECT))]);
+      content = Buffer.concat([Uint8Array.from(leb(bodies.length)), ...bodies.flat()]);
     }
     parts.push(Uint8Array.from([id, ...leb(content.length)]), content);
   }

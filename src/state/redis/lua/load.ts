@@ -1,4 +1,4 @@
-/** Loads Lua when the first script arrives. */
+/** Loads Lua, before a Redis port opens or else when the first script arrives. */
 import { createHash } from 'node:crypto';
 import { Aborted } from '../aborted.ts';
 import { LuaEngine } from './engine.ts';
