@@ -49,6 +49,7 @@ async function stage(t: TestContext, ...flags: string[]) {
     traffic: () => 0,
     drainClients: () => Promise.resolve(),
     admitClients: ignore,
+    finishCheckpoint: () => Promise.resolve(),
   };
   const logger = FailureLog.of({ debug: ignore, info: ignore, warn: ignore, error: ignore }, clock);
   const server = Object.assign(state, { redisHost: () => host });

@@ -279,6 +279,8 @@ export async function startRun(parts: RunParts): Promise<Run> {
     if (!wasServing || volume.isMoved) return;
     await replicas.handOverVote();
     await saves?.leave(translation.savesAtStop[signal] ?? 'default');
+    // Only then can the stop save the later writes, which the next start would replay. A member must first give up its leadership.
+    if (!isMember) await server.redisHost().finishCheckpoint();
   };
   return { server, open, leave, stop };
 }

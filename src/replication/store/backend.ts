@@ -103,7 +103,10 @@ export interface StoreBackend {
   scrubFiles?(): Scrub;
   openSnapshot(): BackendSnapshot;
   beginInstall(position: Position): BackendInstall;
-  /** Requires that no snapshot is open and no install is in progress. Calls back once all resources are released. */
+  /**
+   * Requires that no snapshot is open and no install is in progress. A write in progress can end as an interrupted one. Calls back once
+   * all resources are released.
+   */
   close(done: Done): void;
 }
 

@@ -1,6 +1,7 @@
 import { pause } from '../../base/retry.ts';
 import { assert } from '../../base/assert.ts';
 import { nodeClock } from '../../base/node-clock.ts';
+import { stateClosed } from './backend.ts';
 import { sortedRecords, type StoredRecord } from './batch-format.ts';
 import { LAST_KEY, POSITION_KEY } from './keys.ts';
 import type { Env } from './lmdb-env.ts';
@@ -64,6 +65,8 @@ const ignoreFailure = (error: unknown): Promise<void> => throwCause(error).catch
 export class EnvWriter {
   /** True while a write is durable in the journal, but incomplete. */
   isJournaled = false;
+  /** Makes a journaled write end after its current transaction. */
+  mustStop = false;
   readonly #directory: string;
   readonly #env: Env;
   readonly #states: EnvStates;
@@ -170,6 +173,7 @@ export class EnvWriter {
   async writeInParts(records: readonly StoredRecord[], position: Uint8Array | null): Promise<void> {
     let size = this.#keysMin;
     for (let from = 0; from < records.length;) {
+      if (this.mustStop) throw stateClosed();
       const freeBytes = this.#freeBytes;
       size = Math.min(size, keysWithin(freeBytes));
       const to = Math.min(from + size, records.length);

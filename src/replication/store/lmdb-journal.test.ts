@@ -23,6 +23,7 @@ import {
   checkpointAt,
   realClock,
 } from '#test/support/replication/store/store.js';
+import { startLocalWriter } from '#test/support/replication/store/local-writer.js';
 import type { Store } from './store.ts';
 import { largeCase } from '#test/support/full.js';
 
@@ -175,3 +176,25 @@ test(
     assert.equal(await close(store), null);
   },
 );
+
+test('a close that runs out of time leaves a large write in the journal, for the next start', async () => {
+  const directory = newDirectory();
+  const thread = startLocalWriter();
+  const deliver = thread.postMessage;
+  const held: { type: string }[] = [];
+  thread.postMessage = (message: { type: string }) => {
+    held.push(message);
+    if (message.type === 'stop') for (const each of held) deliver(each);
+  };
+  const store = openLmdbStore(directory, { clock: realClock, prng: createPrng(1) }, () => thread);
+  for (let i = 0; i < 1_500; i++) store.put(`k${i}`, bytes('value'));
+  store.advance(at(1));
+  store.setLogDurable(1);
+  store.checkpoint();
+  await until(() => held.some(({ type }) => type === 'write'));
+  await new Promise((resolve) => store.close(resolve, 0));
+  const reopened = open(directory);
+  assert.deepEqual([reopened.position, reopened.dirtyBytes > 0], [at(1), true]);
+  assert.equal([...reopened.range({ start: 'k', end: 'l' })].length, 1_500);
+  assert.equal(await close(reopened), null);
+});

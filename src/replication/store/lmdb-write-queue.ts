@@ -51,6 +51,7 @@ export class LmdbWriteQueue {
   readonly #broken = new Map<string, Error>();
   #lastRequest = Promise.resolve();
   #receivedMessages = 0;
+  #isStopping = false;
   #rest: Timer | null = null;
 
   constructor(port: WriterPort, openEnv: (directory: string) => Env) {
@@ -61,8 +62,15 @@ export class LmdbWriteQueue {
   receive(message: WriterNotice | WriterRequest): void {
     this.#receivedMessages++;
     this.#rest?.cancel();
+    if (message.type === 'stop') this.#interrupt();
     if (message.type === 'collect') this.#collect(message.directory, message.records);
     else this.#enqueue(() => this.#perform(message));
+  }
+
+  /** A large write can take many seconds, and its journal lets the next start complete it. */
+  #interrupt(): void {
+    this.#isStopping = true;
+    for (const writer of this.#writers.values()) writer.mustStop = true;
   }
 
   #enqueue(task: () => Promise<void>): void {
@@ -139,6 +147,7 @@ export class LmdbWriteQueue {
     const broken = this.#broken.get(directory);
     if (broken !== undefined) throw broken;
     const writer = this.#writers.get(directory) ?? new EnvWriter(directory, this.#openEnv(directory));
+    writer.mustStop = this.#isStopping;
     this.#writers.set(directory, writer);
     return writer;
   }

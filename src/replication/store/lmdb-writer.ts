@@ -87,7 +87,7 @@ export class LmdbWriter {
     if (pending !== undefined) this.#pending.set(id, { ...pending, done: () => undefined });
   }
 
-  /** Lets the thread finish its pending requests, then stops it. */
+  /** Lets the thread finish its pending requests, then stops it. A large write ends as soon as it is in the journal. */
   stop(stopped: () => void): void {
     if (this.#death !== null || (this.#worker ?? this.#former) === null) return queueMicrotask(stopped);
     this.#stopped = stopped;

@@ -358,6 +358,32 @@ test('closing completes even if the checkpoint that it waits for fails', () => {
   }
 });
 
+test('closing can save the writes that followed the checkpoint in progress', () => {
+  const { backend, store, fill, finish, checkpoints } = makeStore();
+  store.setLogDurable(2);
+  for (const index of [1, 2]) {
+    fill(index, index + 1);
+    store.advance(at(index));
+    store.checkpoint();
+  }
+  store.close(() => undefined, 1_000);
+  finish();
+  assert.equal(backend.closed, false);
+  finish();
+  assert.deepEqual([checkpoints, backend.closed], [[1, 2], true]);
+});
+
+test('closing gives up a checkpoint that exceeds its time', () => {
+  const { backend, scheduler, store } = makeStore();
+  store.setLogDurable(1);
+  store.advance(at(1));
+  store.close(() => undefined, 1_000);
+  scheduler.runFor(999);
+  assert.deepEqual([backend.pending?.position, backend.closed], [at(1), false]);
+  scheduler.runFor(2);
+  assert.equal(backend.closed, true);
+});
+
 test('closing aborts an install', () => {
   const { backend, store } = makeStore();
   store.beginInstall(at(9));

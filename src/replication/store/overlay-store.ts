@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import type { Scrub } from '../../common/damage.ts';
+import { isDamage, type Scrub } from '../../common/damage.ts';
 import { Durations } from '../../base/durations.ts';
 import { limits } from '../../common/limits.ts';
 import type { Prng } from '../../base/prng.ts';
@@ -120,6 +120,9 @@ export class OverlayStore implements Store {
   /** The total size of all keys and values written. */
   #writtenBytes = 0;
   #closing: ((error: Error | null) => void) | null = null;
+  /** True while closing has yet to start the last checkpoint. */
+  #savesAtClose = false;
+  #closeTimer: Timer | null = null;
   #isBackendClosed = false;
 
   constructor(backend: StoreBackend, options: StoreOptions) {
@@ -157,6 +160,10 @@ export class OverlayStore implements Store {
   get dirtyBytes(): number {
     const waitingBytes = this.#backend.files?.waitingBytes ?? 0;
     return this.#active.bytes + (this.#checkpoint?.generation.bytes ?? 0) + waitingBytes;
+  }
+
+  get isCheckpointing(): boolean {
+    return this.#checkpoint?.isInFlight === true;
   }
 
   get cachedBytes(): number {
@@ -278,8 +285,7 @@ export class OverlayStore implements Store {
   }
 
   checkpoint(): void {
-    if (this.#active.isEmpty && this.#position.index === this.#frozenPosition.index) return;
-    this.#freezeSoon();
+    if (this.#hasUnfrozenWrites) this.#freezeSoon();
   }
 
   whenDurable(done: Done): void {
@@ -340,17 +346,22 @@ export class OverlayStore implements Store {
     return install;
   }
 
-  close(done: (error: Error | null) => void): void {
+  close(done: (error: Error | null) => void, savingMsMax?: number): void {
     assert(this.#closing === null, 'the store is closed only once');
     this.#backend.prefetcher?.close();
-    if (this.#isFreezing && this.#mayFreeze() && this.beforeFreeze(Infinity)) this.#freeze();
+    this.#savesAtClose = this.#isFreezing || (savingMsMax !== undefined && this.#hasUnfrozenWrites);
     this.#endFreezing();
-    this.#checkpoint?.finish();
     this.#closing = done;
     this.#checkpointTimer?.cancel();
     this.#install?.abort();
     this.#snapshots.closeAll();
-    if (this.#checkpoint?.isInFlight !== true) this.#closeBackend();
+    if (savingMsMax !== undefined)
+      this.#closeTimer = this.#clock.setTimer(savingMsMax, () => this.#closeBackend());
+    this.#continueClosing();
+  }
+
+  get #hasUnfrozenWrites(): boolean {
+    return !this.#active.isEmpty || this.#position.index !== this.#frozenPosition.index;
   }
 
   /** The cumulative checkpoint cost of all writes. */
@@ -507,10 +518,7 @@ export class OverlayStore implements Store {
     this.#checkpointError = null;
     this.#cache.clearAbove(CACHED_PER_STORED * this.entryBytesOnDisk + CACHED_BYTES_MIN);
     this.#becameDurable();
-    if (this.#closing !== null) {
-      this.#closeBackend();
-      return;
-    }
+    if (this.#closing !== null) return this.#continueClosing();
     if (this.#waiters.wantsCheckpoint) this.#freezeSoon();
     else if (this.#scanDelay.wantsCheckpoint) this.checkpoint();
     else this.#freezeWhenFull();
@@ -554,10 +562,25 @@ export class OverlayStore implements Store {
     this.#logDurableIndex = position.index;
   }
 
+  #continueClosing(): void {
+    if (this.#savesAtClose && this.#checkpoint === null && !this.#failed) {
+      this.#savesAtClose = false;
+      try {
+        if (this.beforeFreeze(Infinity)) this.#freeze();
+      } catch (error) {
+        if (!isDamage(error)) throw error;
+        this.fail(error);
+      }
+    }
+    this.#checkpoint?.finish();
+    if (!this.isCheckpointing) this.#closeBackend();
+  }
+
   #closeBackend(): void {
     assert(this.#closing !== null, 'closing');
     if (this.#isBackendClosed) return;
     this.#isBackendClosed = true;
+    this.#closeTimer?.cancel();
     this.#checkpoint?.cancel();
     this.#waiters.cancel();
     this.#backend.close(this.#closing);

@@ -206,6 +206,8 @@ export interface Store extends StateStorage {
   readonly installedIndex: number;
   /** Applied bytes that are so far durable only in the log. */
   readonly dirtyBytes: number;
+  /** True while a checkpoint is being written, and waits neither for the log nor for disk space. */
+  readonly isCheckpointing: boolean;
   /** How long the disk took to commit each checkpoint. */
   readonly commitDurations: Durations;
   /** The size of the read cache. */
@@ -274,6 +276,9 @@ export interface Store extends StateStorage {
   holdAppliedState(): HeldState;
   /** Starts staging a state for `position`, which must match the position in the chunks. */
   beginInstall(position: Position): StoreInstall;
-  /** Waits for a checkpoint that is in progress or requested, but does not start one. */
-  close(done: (error: Error | null) => void): void;
+  /**
+   * Waits for a checkpoint that is in progress or requested. With `savingMsMax`, it also checkpoints all later writes, but interrupts
+   * that work after this time. The next start then completes it, from the journal or from the log.
+   */
+  close(done: (error: Error | null) => void, savingMsMax?: number): void;
 }

@@ -1,10 +1,13 @@
 /** What the code that saves Redis's files needs from its server. */
+import { poll } from '../../base/retry.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Store } from '../../replication/store/store.ts';
 import { stoppingMsMax } from '../listeners/socket-listener.ts';
 import type { RdbFormat, StateDump } from '../service/kv-service.ts';
 import type { Service } from '../service/service.ts';
+
+const POLL_MS = 10;
 
 export interface DiskFacts {
   /** Infinity if it is unknown. */
@@ -25,6 +28,8 @@ export interface RedisHost {
   /** Answers the commands that have arrived, closes all Redis connections but this one, and refuses new ones until `admitClients`. */
   drainClients(exceptId?: number): Promise<void>;
   admitClients(): void;
+  /** Waits for the checkpoint in progress, if there is one. */
+  finishCheckpoint(): Promise<unknown>;
 }
 
 interface HostParts {
@@ -54,4 +59,8 @@ export const redisHost = ({ service, store, replica, clock }: HostParts): RedisH
   drainClients: (exceptId) =>
     new Promise((resolve) => service.redis.clients.drain(exceptId, clock, stoppingMsMax, resolve)),
   admitClients: () => void (service.redis.clients.isDraining = false),
+  finishCheckpoint() {
+    const { index } = store.durablePosition;
+    return poll(() => !store.isCheckpointing || store.durablePosition.index > index, { delayMs: POLL_MS });
+  },
 });

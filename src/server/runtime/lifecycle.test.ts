@@ -15,7 +15,7 @@ test('the data directory is unlocked after closing, unless closing the log faile
       replica: { stop: () => calls.push('replica') },
       transport: closing('transport'),
       wal: { ...closing('log', failure), durableIndex: 1 },
-      store: { ...closing('state'), setLogDurable: () => undefined, checkpoint: () => undefined },
+      store: { ...closing('state'), setLogDurable: () => undefined },
       lock: { release: () => calls.push('lock') },
     };
     await closeMember(parts as unknown as MemberParts);

@@ -1,4 +1,3 @@
-import { isDamage } from '../../common/damage.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import type { TcpTransport } from '../../replication/net/tcp-transport.ts';
 import type { Transport } from '../../replication/net/transport.ts';
@@ -8,6 +7,8 @@ import type { Wal } from '../../replication/wal/wal-types.ts';
 
 /** How long a stopping leader waits for a successor before it stops anyway. */
 const HAND_OVER_MS_MAX = 1_000;
+/** The part of the five seconds for a stop that checkpoints can take. Those of a large state can need much longer. */
+const SAVING_MS_MAX = 2_500;
 
 /** The components of any group member: a server, a monitor or a library replica. */
 export interface MemberParts {
@@ -58,12 +59,6 @@ export async function closeMember({ replica, transport, wal, store, lock }: Memb
   const failure = await new Promise<Error | null>((resolve) => wal.close(resolve));
   // Checkpoint, so that the next start has less of the log to replay.
   store.setLogDurable(wal.durableIndex);
-  try {
-    store.checkpoint();
-  } catch (error) {
-    if (!isDamage(error)) throw error;
-    store.fail(error);
-  }
-  await new Promise<void>((resolve) => store.close(() => resolve()));
+  await new Promise<void>((resolve) => store.close(() => resolve(), SAVING_MS_MAX));
   if (failure === null) lock.release();
 }
