@@ -25,29 +25,32 @@ export class SortedKeys {
     return set;
   }
 
-  /** Inserts a key. Does nothing if the key is already present. */
-  add(key: string): void {
+  /** Inserts a key. Returns false if it is already present. */
+  add(key: string): boolean {
     const at = this.#blockFor(key);
     const block = this.#block(at);
     const index = lowerBound(block, key);
-    if (block[index] === key) return;
+    if (block[index] === key) return false;
     if (index === block.length) block.push(key);
     else block.splice(index, 0, key);
     if (block.length > BLOCK_KEYS_MAX) {
       this.#blocks.splice(at + 1, 0, block.splice(block.length >> 1));
       this.#bounds.splice(at, 0, block.at(-1) as string);
     }
+    return true;
   }
 
-  remove(key: string): void {
+  /** Returns false if the key is absent. */
+  remove(key: string): boolean {
     const at = this.#blockFor(key);
     const block = this.#block(at);
     const index = lowerBound(block, key);
-    if (block[index] !== key) return;
+    if (block[index] !== key) return false;
     block.splice(index, 1);
-    if (block.length > 0 || this.#blocks.length === 1) return;
+    if (block.length > 0 || this.#blocks.length === 1) return true;
     this.#blocks.splice(at, 1);
     this.#bounds.splice(Math.min(at, this.#bounds.length - 1), 1);
+    return true;
   }
 
   /** Yields the keys from `start` (inclusive) to `end` (exclusive), in ascending or descending order. */

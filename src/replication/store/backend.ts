@@ -94,6 +94,8 @@ export interface StoreBackend {
   has(key: StateKey): boolean;
   /** A lazy scan. The caller enforces `limit`. Values may be `UNREAD`. */
   range(options: RangeOptions): Generator<[StateKey, Uint8Array], undefined>;
+  /** See `StateStorage`. */
+  sampleKeys?(range: Pick<RangeOptions, 'start' | 'end'>, count: number): StateKey[];
   /** Only one write may be in progress at a time. An abandoned write has no effect. */
   beginWrite(): BackendWrite;
   /** See `Store.shrink`. */

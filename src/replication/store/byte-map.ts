@@ -201,6 +201,24 @@ export class ByteMap {
     return keys;
   }
 
+  /**
+   * Like `keys` for one code, but the map can change between the steps. Yields all keys that it has at the first step, and some
+   * that it no longer has. An entry of another code yields null, so that the caller can bound its work.
+   */
+  *formerKeys(firstCode: number): Generator<StateKey | null, undefined> {
+    for (const chunk of this.#order.map((chunkIndex) => this.#chunks[chunkIndex] as Chunk)) {
+      const text = bufferOf(chunk.bytes);
+      // A replaced entry counts too, because its successor can be in a newer chunk.
+      for (let at = 0; at < chunk.used; at += entryBytesAt(chunk, at)) {
+        const keyAt = at + HEAD_BYTES;
+        yield text[keyAt] === firstCode
+          ? text.toString('latin1', keyAt, keyAt + keyBytesAt(chunk, at))
+          : null;
+      }
+    }
+    return undefined;
+  }
+
   /** Returns the table offset of the key's slot, or -1. */
   #find(key: StateKey, hash: number): number {
     if (key === this.#lastKey) return this.#lastSlot;

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import v8 from 'node:v8';
 import vm from 'node:vm';
 import fc from 'fast-check';
+import { SortedKeys } from '../../base/sorted-keys.ts';
 import { encodeRecord } from '../../state/format/records.ts';
 import { Generation } from './generation.ts';
 import { bytes, text } from '#test/support/replication/store/store.js';
@@ -83,6 +84,7 @@ const boundArbitrary = fc.oneof(keyArbitrary, fc.constantFrom('', 'a', 'b', 'c',
 const stepArbitrary = fc.oneof(
   { weight: 4, arbitrary: fc.record({ do: fc.constant('put' as const), key: keyArbitrary }) },
   { weight: 2, arbitrary: fc.record({ do: fc.constant('remove' as const), key: keyArbitrary }) },
+  { weight: 2, arbitrary: fc.record({ do: fc.constant('sort' as const), key: keyArbitrary }) },
   { weight: 1, arbitrary: fc.constant({ do: 'follow' as const }) },
   {
     weight: 2,
@@ -107,6 +109,8 @@ test('a scan returns the entries in order, for any sequence of writes, scans and
       } else if (step.do === 'remove') {
         generation.remove(step.key);
         model.delete(step.key);
+      } else if (step.do === 'sort') {
+        generation.sortSome(step.key, 1);
       } else if (step.do === 'follow') {
         generation = new Generation(generation);
         model = new Map();
@@ -166,4 +170,26 @@ test('sorting one namespace does not disturb a scan in progress over another', (
   assert.equal([...generation.range('a', 'b', true)].length, 600);
   for (const [key] of outer) keys.push(key);
   assert.deepEqual(keys, Array.from({ length: 600 }, (_, i) => `k${i}`).sort());
+});
+
+test('a namespace can be sorted in bounded steps, between which its entries change and move', (t) => {
+  const generation = new Generation();
+  const keys = new Set(Array.from({ length: 2_000 }, (_, i) => `k${i}`));
+  for (const key of keys) generation.put(key, bytes('value'));
+  const add = t.mock.method(SortedKeys.prototype, 'add');
+  let steps = 0;
+  for (; !generation.sortSome('k', 100); steps++) {
+    assert(add.mock.callCount() <= 101 * (steps + 1));
+    generation.put(`k${1_999 - steps}`, new Uint8Array(20_000));
+    generation.put(`k${1_999 - steps}`, null);
+    generation.put(`knew${steps}`, null);
+    keys.add(`knew${steps}`);
+    generation.remove(`k${1_000 + steps}`);
+    keys.delete(`k${1_000 + steps}`);
+  }
+  assert(steps >= 19, `${steps} steps`);
+  const size = generation.bytes;
+  const scanned = Array.from(generation.range('k', 'l', false), ([key]) => key);
+  assert.deepEqual(scanned, [...keys].sort());
+  assert.equal(generation.bytes, size, 'the scan had nothing to sort');
 });

@@ -31,6 +31,8 @@ interface Namespace {
   count: number;
   /** The sorted keys, or null until the namespace is scanned. */
   keys: SortedKeys | null;
+  /** While `sortSome` is not done, the keys that `keys` may still lack. */
+  unsorted?: Iterator<StateKey | null> | undefined;
   /** The number of generations, including this one, for which the keys stay sorted. */
   keptFor: number;
 }
@@ -87,6 +89,22 @@ export class Generation {
     if (kept !== undefined) kept.keptFor = KEPT_GENERATIONS;
   }
 
+  /** Does a part of the sorting that a scan of this namespace needs, for up to `entriesMax` entries. Returns true if none is left. */
+  sortSome(name: StateKey, entriesMax: number): boolean {
+    const code = name.charCodeAt(0);
+    const namespace = this.#namespaces[code];
+    if (namespace === undefined) return true;
+    this.keepInOrder(name);
+    if (namespace.keys === null) {
+      if (namespace.count <= entriesMax) return true;
+      namespace.keys = new SortedKeys();
+      namespace.unsorted = this.#entries.formerKeys(code);
+    }
+    for (let left = entriesMax; left > 0 && namespace.unsorted !== undefined; left--)
+      this.#sortNext(namespace);
+    return namespace.unsorted === undefined;
+  }
+
   /** Returns undefined if this generation has no entry for the key. See `StateStorage.get` for `forUpdate`. */
   get(key: StateKey, hash = hashKey(key), forUpdate = false): Layered | undefined {
     return this.#entries.get(key, hash, forUpdate);
@@ -103,9 +121,7 @@ export class Generation {
     if (!this.#entries.remove(key, hash)) return;
     const namespace = this.#namespaces[key.charCodeAt(0)] as Namespace;
     namespace.count--;
-    if (namespace.keys === null) return;
-    namespace.keys.remove(key);
-    this.#orderedBytes -= ORDERED_KEY_BYTES + key.length;
+    if (namespace.keys?.remove(key) === true) this.#orderedBytes -= ORDERED_KEY_BYTES + key.length;
   }
 
   /** Yields the entries from `start` (inclusive) to `end` (exclusive). Nothing may be written during the scan. */
@@ -141,9 +157,18 @@ export class Generation {
     const code = key.charCodeAt(0);
     const namespace = (this.#namespaces[code] ??= { count: 0, keys: null, keptFor: 0 });
     namespace.count++;
-    if (namespace.keys === null) return;
-    namespace.keys.add(key);
-    this.#orderedBytes += ORDERED_KEY_BYTES + key.length;
+    this.#addInOrder(namespace, key);
+  }
+
+  #addInOrder({ keys }: Namespace, key: StateKey): void {
+    if (keys?.add(key) === true) this.#orderedBytes += ORDERED_KEY_BYTES + key.length;
+  }
+
+  #sortNext(namespace: Namespace): void {
+    const step = namespace.unsorted?.next();
+    if (step?.done !== false) namespace.unsorted = undefined;
+    else if (step.value !== null && this.get(step.value, hashKey(step.value), true) !== undefined)
+      this.#addInOrder(namespace, step.value);
   }
 
   /** Returns the sorted keys of each non-empty namespace from `first` to `last`. */
@@ -153,6 +178,7 @@ export class Generation {
       const namespace = this.#namespaces[code];
       if (namespace === undefined || namespace.count === 0) continue;
       namespace.keptFor = KEPT_GENERATIONS;
+      while (namespace.unsorted !== undefined) this.#sortNext(namespace);
       scanned.push([code, namespace]);
     }
     const missing = scanned.filter(([, { keys }]) => keys === null);

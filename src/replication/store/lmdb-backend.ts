@@ -174,6 +174,10 @@ class LmdbBackend implements StoreBackend {
     return this.#reader.range(options, true);
   }
 
+  sampleKeys(range: Pick<RangeOptions, 'start' | 'end'>, count: number): StateKey[] {
+    return this.#reader.sampleKeys(range, count);
+  }
+
   beginWrite(): BackendWrite {
     assert(this.#writeId === null, 'one write at a time');
     const directory = this.#path;

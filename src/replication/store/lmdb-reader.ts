@@ -45,6 +45,22 @@ export class EnvReader {
     return scanKeys((range) => this.#entries(range, mayLeaveOut), options);
   }
 
+  /** See `StateStorage`. */
+  sampleKeys({ start, end }: Pick<RangeOptions, 'start' | 'end'>, count: number): StateKey[] {
+    try {
+      const tree = this.#tree();
+      const [low, high] = [tree.shareBelow(start), tree.shareBelow(end)];
+      const keys = Array.from({ length: count }, (_, at) =>
+        tree.keyAtShare(low + ((high - low) * (at + 0.5)) / count),
+      );
+      return keys.filter(
+        (key, at): key is StateKey => key !== null && key >= start && key < end && key !== keys[at - 1],
+      );
+    } catch (error) {
+      return this.#fail(error);
+    }
+  }
+
   /** Also verifies the entries on both sides of the range, because damage may have moved their keys out of it. */
   *#entries({ start, end, reverse = false }: RangeOptions, mayLeaveOut: boolean): Entries {
     const direction = reverse ? -1 : 1;

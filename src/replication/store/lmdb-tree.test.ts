@@ -251,3 +251,14 @@ test('a scan that outlasts its environment fails instead of reading the map', as
   await states.close();
   assert.throws(() => scan.next(), stateClosed());
 });
+
+test('a sample of keys is spread over its range', async (t) => {
+  const keys = keysOf(900);
+  const { store } = await filled(t, keys);
+  const [start, end] = [keys[100]!, keys[700]!];
+  const ranks = store.sampleKeys!({ start, end }, 20).map((key) => keys.indexOf(key));
+  assert.equal(ranks.length, 20);
+  for (const [i, rank] of ranks.entries()) assert(Math.abs(rank - (115 + 30 * i)) < 30, String(ranks));
+  assert.deepEqual(store.sampleKeys!({ start: keys[5]!, end: keys[7]! }, 20), keys.slice(6, 7));
+  assert.deepEqual(store.sampleKeys!({ start: 'x', end: 'y' }, 20), []);
+});

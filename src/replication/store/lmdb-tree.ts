@@ -96,6 +96,27 @@ export class EntryTree {
     return at;
   }
 
+  /** Estimates the share of the entries that are not above a key, as if the children of a page had equal sizes. */
+  shareBelow(key: StateKey): number {
+    let at = this.leafOf(key);
+    if (at === null) return 0;
+    let share = (at.page.search(key) + 1) / at.page.count;
+    for (; at.parent !== null; at = at.parent) share = (at.indexInParent + share) / at.parent.page.count;
+    return share;
+  }
+
+  /** The inverse of `shareBelow`. Returns null if the tree is empty. */
+  keyAtShare(share: number): StateKey | null {
+    if (this.#meta.entries.depth === 0) return null;
+    for (let at = this.#read(null, 0), left = share; ;) {
+      const { count } = at.page;
+      const index = Math.min(Math.floor(left * count), count - 1);
+      if (at.height === 1) return this.verifyKey(at, index);
+      left = left * count - index;
+      at = this.#read(at, index);
+    }
+  }
+
   /** Whether a leaf can still be read. Otherwise the caller must search for it again. */
   isCurrent({ meta }: TreePage): boolean {
     return meta === this.#meta && !this.file.isClosed;

@@ -52,6 +52,7 @@ const SAVED_PER_WRITTEN = 2;
  * million take a second, long enough to lose leadership.
  */
 const SCANNED_AT_ONCE_MAX = 10_000;
+const SORTED_PER_STEP = 4_096;
 /** Longer than a snapshot sender waits for an unresponsive follower. */
 const SNAPSHOT_IDLE_MS_MAX = 60_000;
 /** A read cache that is much larger than the stored entries holds mostly deleted ones. */
@@ -269,6 +270,17 @@ export class OverlayStore implements Store {
   get isPrepared(): boolean {
     // Do not wait if checkpoints are failing: the disk may be full, and the scan may be what frees space.
     return this.#scanDelay.isOver || this.#checkpointError !== null;
+  }
+
+  sortSome(namespace: StateKey): boolean {
+    return (
+      this.#active.sortSome(namespace, SORTED_PER_STEP) &&
+      this.#checkpoint?.generation.sortSome(namespace, SORTED_PER_STEP) !== false
+    );
+  }
+
+  sampleKeys(range: Pick<RangeOptions, 'start' | 'end'>, count: number): StateKey[] {
+    return this.#backend.sampleKeys?.(range, count) ?? [];
   }
 
   advance(position: Position): void {

@@ -106,6 +106,16 @@ export interface StateStorage {
   /** True once the work started by `prepareScan` is done. This differs between servers. */
   readonly isPrepared?: boolean;
   /**
+   * Does a few milliseconds of the sorting that the next scan of this namespace would otherwise do at once. Returns true if little is
+   * left. This differs between servers.
+   */
+  sortSome?(namespace: StateKey): boolean;
+  /**
+   * Returns up to `count` keys in order, at roughly even distances among those of the range that are on disk, with one lookup for
+   * each. Some may not exist. This differs between servers.
+   */
+  sampleKeys?(range: Pick<RangeOptions, 'start' | 'end'>, count: number): StateKey[];
+  /**
    * Requests a checkpoint, and calls back once everything written so far is durable. The callback gets an error if the
    * state is closed or replaced first. A storage without checkpoints lacks this method.
    */

@@ -7,6 +7,7 @@ import type { QuotaLimits } from '../../api/access-change.ts';
 import { EVICTION_POLICIES } from '../../api/eviction-policies.ts';
 import { IMPORT } from '../../api/redis/import.ts';
 import { createPrng } from '../../base/prng.ts';
+import type { StateStorage } from '../../replication/store/store.ts';
 import { decodeCommand, encodeCommand } from '../commands.ts';
 import type { KvOptions } from '../options.ts';
 import { largeCase, sample } from '#test/support/full.js';
@@ -85,6 +86,32 @@ test('a new leader does not start with the popular keys at the beginning', () =>
   cache.fill('accessed', 300);
   cache.fill('new', 200);
   assert.deepEqual([cache.count('accessed'), cache.count('new')], [300, 200]);
+});
+
+for (const evict of ['allkeys-lru', 'volatile-lru'] as const)
+  test(`with ${evict}, a new leader of a large cache evicts without a round through its keys`, () => {
+    const cache = new Cache({ keys: 9_000, evict });
+    const script = "for n = 1, ARGV[2] do redis.call('setex', ARGV[1] .. n, 1000, n) end";
+    cache.call('eval', script, 0, 'c:cold', 8_700);
+    cache.call('eval', script, 0, 'c:accessed', 400);
+    const { storage } = cache.opened;
+    const sampleKeys: StateStorage['sampleKeys'] = (range, count) =>
+      [...storage.range(range)].flatMap(([key], at) => (at % Math.ceil(9_100 / count) === 0 ? key : []));
+    Object.assign(storage, { sampleKeys });
+    expire(cache.machine, cache.nowMs);
+    assert(cache.count() <= 9_000);
+    assert.equal(cache.count('accessed'), 400);
+  });
+
+test('eviction scans no keys until the storage has sorted them, one step for each command', (t) => {
+  const cache = new Cache({ keys: 2, evict: 'allkeys-lru' });
+  for (const name of ['a', 'b', 'c']) cache.put(name);
+  let steps = 0;
+  const storage = Object.assign(cache.opened.storage, { sortSome: () => ++steps === 3 });
+  const { mock } = t.mock.method(storage, 'range');
+  const hasScanned = (): boolean => mock.calls.some((call) => call.arguments[0].start.includes(CACHE));
+  const scans = [1, 2, 3].map(() => (expire(cache.machine, cache.nowMs), hasScanned()));
+  assert.deepEqual([scans, cache.count()], [[false, false, true], 2]);
 });
 
 test('the reads of another server count', () => {

@@ -179,6 +179,14 @@ export class ValueStorage implements StateStorage {
     return this.#storage.isPrepared !== false;
   }
 
+  sortSome(namespace: StateKey): boolean {
+    return this.#storage.sortSome?.(namespace) ?? true;
+  }
+
+  sampleKeys(range: Pick<RangeOptions, 'start' | 'end'>, count: number): StateKey[] {
+    return this.#storage.sampleKeys?.(range, count) ?? [];
+  }
+
   /** Keeps a value readable for the history entry at `position`, and returns an id for `recall`. */
   retain({ reference }: StandIn, position: number, share: Share = 'main'): number {
     this.#fileOf(reference).usedBytes += reference.bytes;
