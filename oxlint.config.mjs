@@ -35,6 +35,7 @@ const wrappers = {
     'src/replication/wal/*-lock.ts',
     'src/replication/wal/free-space.ts',
     'src/replication/store/lmdb-*.ts',
+    'src/replication/store/bulk/*.ts',
     'src/replication/store/write-whole.ts',
     'src/replication/store/prefetch/run-fetches.ts',
     'src/replication/net/tcp-*.ts',

@@ -1,5 +1,5 @@
-/** Applies the commands of an append-only file to temporary databases, and tracks the keys that kvraft cannot represent. */
-import { DATABASES_MAX, ReplyError, type RedisKey } from '../../api/collections/commands.ts';
+/** Applies the commands of an append-only file to empty databases, and tracks the keys that kvraft cannot represent. */
+import { ReplyError, type RedisKey } from '../../api/collections/commands.ts';
 import { rowBytes } from '../../api/collections/read.ts';
 import { libraryItem, lostLibrary, missingDatabase, type Loss } from '../../api/redis/rdb/items.ts';
 import { databasePrefix } from '../../api/redis/request.ts';
@@ -9,18 +9,17 @@ import { keysOf, rightOf } from '../../state/redis/command.ts';
 import { rowOf } from '../../state/redis/table.ts';
 import { destinationOf, rewrite, wordOf, type Write } from '../redis/follow/translate.ts';
 import { databaseArgument } from '../redis/selection.ts';
+import type { DirectRedis } from './direct-redis.ts';
 import { causeAt, placeholderCommands, type Cause } from './placeholders.ts';
-import type { TemporaryRedis } from './temporary-redis.ts';
 
 type Args = readonly string[];
 
 /** A request ends at either limit. */
 const REQUEST = { commands: 1_000, bytes: 256 * 1024 } as const;
 
-const NO_DATABASE = missingDatabase(DATABASES_MAX);
-
 export class CommandApplier {
-  readonly #redis: Pick<TemporaryRedis, 'read' | 'write'>;
+  readonly #redis: DirectRedis;
+  readonly #count: number;
   readonly #lose: (loss: Loss) => void;
   /** The temporary database that holds each database of Redis, if SWAPDB has changed that. */
   readonly #swapped = new Map<number, number>();
@@ -29,15 +28,16 @@ export class CommandApplier {
   #bytes = 0;
 
   /** `lose` receives the losses that have no placeholder, possibly several times each. */
-  constructor(redis: Pick<TemporaryRedis, 'read' | 'write'>, lose: (loss: Loss) => void) {
+  constructor(redis: DirectRedis, lose: (loss: Loss) => void) {
     this.#redis = redis;
+    this.#count = redis.databaseCount;
     this.#lose = lose;
   }
 
-  /** The database of Redis that a temporary database holds. */
-  originalOf(database: number): number {
-    for (const [original, temporary] of this.#swapped) if (temporary === database) return original;
-    return database;
+  /** The database of Redis that each temporary database holds, if that has another number. */
+  get originals(): Map<number, number> {
+    const pairs = Array.from(this.#swapped, ([original, temporary]) => [temporary, original] as const);
+    return new Map(pairs.filter(([temporary, original]) => temporary !== original));
   }
 
   async add(commands: readonly Args[]): Promise<void> {
@@ -57,7 +57,7 @@ export class CommandApplier {
   skip(key: RedisKey, cause: Cause): void {
     const { database, name } = key;
     const loss = { kind: 'loss', ...key, isSkipped: true } as const;
-    if (database >= DATABASES_MAX) this.#lose({ ...loss, ...NO_DATABASE });
+    if (database >= this.#count) this.#lose({ ...loss, ...missingDatabase(this.#count) });
     else if (databasePrefix(database).length + name.length > limits.keyBytesCeiling)
       this.#lose({ ...loss, what: 'longKey' });
     else for (const args of placeholderCommands(name, cause)) this.#writes.push({ database, args });
@@ -97,14 +97,17 @@ export class CommandApplier {
     if (commands.length === 0) return;
     this.#bytes += rowBytes(args);
     if (name === 'flushall') this.#writes.push({ database: 0, args: ['FLUSHALL'] });
-    else if (Math.max(database, destination) < DATABASES_MAX) {
+    else if (Math.max(database, destination) < this.#count) {
       for (const each of commands)
         if (rowOf(each) === undefined) this.#skipWritten({ database, args: each }, unsupported(args));
         else this.#writes.push({ database, args: each });
-    } else if (destination === database) this.#skipWritten({ database, args }, NO_DATABASE);
+    } else if (destination === database) this.#skipWritten({ database, args }, missingDatabase(this.#count));
     else {
-      this.skip({ database: destination, name: args[name === 'move' ? 1 : 2] ?? '' }, NO_DATABASE);
-      if (name === 'move' && database < DATABASES_MAX)
+      this.skip(
+        { database: destination, name: args[name === 'move' ? 1 : 2] ?? '' },
+        missingDatabase(this.#count),
+      );
+      if (name === 'move' && database < this.#count)
         this.#writes.push({ database, args: ['DEL', args[1] ?? ''] });
     }
   }
@@ -138,7 +141,7 @@ export class CommandApplier {
         ? [args[1] ?? '']
         : keysOf(command, args).filter((_, at) => rightOf(command, at) === 'write');
     for (const name of names) this.skip({ database, name }, cause);
-    if (names.length === 0 && database < DATABASES_MAX)
+    if (names.length === 0 && database < this.#count)
       this.#lose({ kind: 'loss', ...cause, name: args.join(' '), database: null, isSkipped: false });
   }
 

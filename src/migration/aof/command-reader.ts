@@ -2,6 +2,7 @@
  * Parses the commands of an append-only file as they arrive. Each is a RESP array of strings. A line between them that starts with `#`
  * is an annotation, such as the timestamp `#TS:1700000000`. A crash can leave an incomplete command or MULTI block at the end.
  */
+import { textOfPart } from '../../base/byte-strings.ts';
 import { invalid } from '../../common/errors.ts';
 
 type Args = readonly string[];
@@ -70,7 +71,7 @@ export class CommandReader {
     this.#missingBytes = end + 2 - buffer.length;
     if (this.#missingBytes > 0) return false;
     if (buffer[end] !== CR || buffer[end + 1] !== LF) this.#damaged('an argument has the wrong length');
-    this.#args.push(buffer.toString('latin1', start, end));
+    this.#args.push(textOfPart(buffer, start, end));
     this.#at = end + 2;
     return true;
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { compressedRun, fileOf, itemsOf, recordOf, time } from '#test/support/rdb.js';
 import type { RdbItem } from '../../api/redis/rdb/items.ts';
-import { AofReplay, type Chunk } from './replay.ts';
+import { AofReplay, TemporaryRedis, type Chunk } from './replay.ts';
 
 const LATER_MS = 4_000_000_000_000;
 
@@ -16,7 +16,8 @@ function shown(item: RdbItem): string {
 
 /** Each file has commands that are separated by semicolons. `base` has the records of a snapshot. */
 async function replayed(files: string | string[], base = ''): Promise<string[]> {
-  await using replay = await AofReplay.open(new AbortController().signal);
+  await using redis = new TemporaryRedis(new AbortController().signal);
+  const replay = new AofReplay(redis);
   async function* chunks(text: string, isFirst: boolean): AsyncGenerator<Chunk> {
     if (isFirst) yield { items: itemsOf([fileOf(base)]), commands: [] };
     yield { items: [], commands: text.split('; ').map((line) => line.split(' ')) };

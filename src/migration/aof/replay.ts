@@ -1,14 +1,16 @@
 /**
- * Computes the keys that an append-only file leads to. It does so outside the cluster, because the commands assume that no other
+ * Computes the keys that an append-only file leads to. It needs empty databases, because the commands assume that no other
  * keys exist, and cannot be repeated. Import this module on demand: in kvraft-client, it is empty.
  */
-import { DATABASES_MAX, type Commands } from '../../api/collections/commands.ts';
+import type { Commands, RedisKey } from '../../api/collections/commands.ts';
 import { missingDatabase, type KeyPart, type Loss, type RdbItem } from '../../api/redis/rdb/items.ts';
 import { listLibraries, loadLibraries } from '../libraries.ts';
 import { KeyLoader } from '../rdb/key-loader.ts';
 import { CommandApplier } from './command-applier.ts';
+import type { DirectRedis } from './direct-redis.ts';
 import { causeIn } from './placeholders.ts';
-import { TemporaryRedis } from './temporary-redis.ts';
+
+export { TemporaryRedis } from './temporary-redis.ts';
 
 /** Some of the contents of a file. All items precede its first command. */
 export interface Chunk {
@@ -19,26 +21,23 @@ export interface Chunk {
 /** Further losses are not counted, so that their memory is bounded. */
 const LOSSES_MAX = 100_000;
 
-export class AofReplay implements AsyncDisposable {
+export class AofReplay {
   /** The number of keys that `items` omits because they have expired. It is known once `items` has ended. */
   expiredCount = 0;
-  readonly #redis: TemporaryRedis;
+  readonly #redis: DirectRedis;
   readonly #applier: CommandApplier;
   readonly #losses = new Map<string, Loss>();
   readonly #kinds = new Set<string>();
 
-  private constructor(redis: TemporaryRedis) {
+  constructor(redis: DirectRedis) {
     this.#redis = redis;
     this.#applier = new CommandApplier(redis, (loss) => this.#lose(loss));
   }
 
-  static async open(signal: AbortSignal): Promise<AofReplay> {
-    return new AofReplay(await TemporaryRedis.open(signal));
-  }
-
   async addFile(chunks: AsyncIterable<Chunk>): Promise<void> {
-    await using loader = new KeyLoader(this.#redis.write);
+    await using loader = new KeyLoader(this.#redis.write, this.#redis.put);
     for await (const { items, commands } of chunks) {
+      await this.#redis.keepPace();
       await loader.add(items);
       for (const item of items) if (item.kind === 'loss') this.#addLoss(item);
       const libraries = items.filter((item) => item.kind === 'library');
@@ -49,27 +48,38 @@ export class AofReplay implements AsyncDisposable {
     }
     await loader.finish();
     await this.#applier.endFile();
+    await this.#redis.keepPace();
   }
 
-  /** Yields the result like the items of an RDB file. */
+  /** Yields the result like the items of an RDB file. It deletes the keys that it reports as lost. */
   async *items(): AsyncGenerator<RdbItem[], void> {
+    const { databaseCount, keyCount, write } = this.#redis;
+    const { originals } = this.#applier;
+    const lost: RedisKey[] = [];
     let [keys, isSkipping] = [0, false];
     const itemsFor = (part: KeyPart): RdbItem[] => {
       if (part.isFirst) [keys, isSkipping] = [keys + 1, false];
       if (isSkipping) return [];
-      const database = this.#applier.originalOf(part.database);
-      const cause = database >= DATABASES_MAX ? missingDatabase(DATABASES_MAX) : causeIn(part);
-      if (cause === null) return [{ ...part, database }];
+      const database = originals.get(part.database) ?? part.database;
+      const cause = database >= databaseCount ? missingDatabase(databaseCount) : causeIn(part);
+      if (cause === null) return [database === part.database ? part : { ...part, database }];
       isSkipping = true;
+      lost.push(part);
       return [{ kind: 'loss', ...cause, name: part.name, database, isSkipped: true }];
     };
     yield [...this.#losses.values(), ...((await listLibraries(this.#redis.read)) ?? [])];
-    for await (const parts of this.#redis.parts()) yield parts.flatMap(itemsFor);
-    this.expiredCount = this.#redis.keyCount - keys;
+    for await (const parts of this.#redis.parts()) {
+      yield parts.flatMap(itemsFor);
+      for (const { database, name } of lost.splice(0)) await write(database, [['DEL', name]]);
+    }
+    this.expiredCount = keyCount - keys;
   }
 
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.#redis[Symbol.asyncDispose]();
+  /** Gives the databases the numbers that they have in `items`. Call this last. */
+  renumber(): Promise<void> {
+    const { databaseCount } = this.#redis;
+    const pairs = [...this.#applier.originals].filter((pair) => Math.max(...pair) < databaseCount);
+    return this.#redis.renumber(new Map(pairs));
   }
 
   #addLoss(loss: Loss): void {

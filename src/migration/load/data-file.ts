@@ -1,6 +1,7 @@
 /** Reads one file of Redis: a snapshot, commands, or a snapshot that commands follow. */
-import type { Stats } from 'node:fs';
+import { readSync, type Stats } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isRdb } from '../../api/export/load-formats.ts';
 import { RdbReader } from '../../api/redis/rdb/file-reader.ts';
 import { damaged, MAGIC_BYTES } from '../../api/redis/rdb/format.ts';
@@ -66,9 +67,13 @@ export class DataFile implements AsyncDisposable {
     return /^\d{1,12}$/.test(seconds) ? 1_000 * Number(seconds) : null;
   }
 
+  /** False if the file seems to have commands, which end with a line break. Only `read` can be sure. */
+  async looksLikeSnapshot(): Promise<boolean> {
+    return (await this.#startsWithSnapshot()) && textOf(await this.#bytesAt(this.size - 2)) !== '\r\n';
+  }
+
   async *read(options: ReadOptions): AsyncGenerator<Chunk, void> {
-    const hasSnapshot = isRdb((await this.#bytesAt(0)).subarray(0, MAGIC_BYTES));
-    const start = hasSnapshot ? yield* this.#readSnapshot(options) : 0;
+    const start = (await this.#startsWithSnapshot()) ? yield* this.#readSnapshot(options) : 0;
     const reader = new CommandReader(start);
     for await (const bytes of this.#chunksFrom(start, options))
       yield { items: [], commands: reader.push(bytes) };
@@ -79,6 +84,10 @@ export class DataFile implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.#handle.close();
+  }
+
+  async #startsWithSnapshot(): Promise<boolean> {
+    return isRdb((await this.#bytesAt(0)).subarray(0, MAGIC_BYTES));
   }
 
   /** Returns the offset at which the commands start. */
@@ -109,9 +118,10 @@ export class DataFile implements AsyncDisposable {
     }
   }
 
+  /** The kernel reads ahead, so a trip through the thread pool would take longer than the read. */
   async #bytesAt(position: number): Promise<Buffer> {
+    await nextTurn();
     const buffer = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, this.size - position));
-    const { bytesRead } = await this.#handle.read({ buffer, position });
-    return buffer.subarray(0, bytesRead);
+    return buffer.subarray(0, readSync(this.#handle.fd, buffer, { position }));
   }
 }

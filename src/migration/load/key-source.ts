@@ -4,7 +4,7 @@ import type { RdbItem } from '../../api/redis/rdb/items.ts';
 import { counted } from '../../base/counted.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
-import type { AofReplay } from '../aof/replay.ts';
+import type { AofReplay, TemporaryRedis } from '../aof/replay.ts';
 import type { DataFile } from './data-file.ts';
 import { Survey, type Destination } from './survey.ts';
 
@@ -16,7 +16,7 @@ export interface KeySource extends AsyncDisposable {
   items(): AsyncIterable<readonly RdbItem[]>;
 }
 
-interface Setup {
+export interface Setup {
   readonly nowMs: number;
   readonly destination: Destination;
   readonly signal: AbortSignal;
@@ -25,11 +25,14 @@ interface Setup {
 
 /** Reads all files, and rejects if one is damaged. */
 export async function openKeys(files: readonly DataFile[], setup: Setup): Promise<KeySource> {
-  const [first, ...later] = files;
-  const isSingle = first !== undefined && later.every(({ size }) => size === 0);
-  const snapshot = isSingle ? await inFile(first, files, () => openSnapshot(first, setup)) : null;
+  const single = singleFileOf(files);
+  const snapshot = single && (await inFile(single, files, () => openSnapshot(single, setup)));
   return snapshot ?? openReplay(files, setup);
 }
+
+/** The first file, if the others are empty. */
+export const singleFileOf = ([first, ...later]: readonly DataFile[]): DataFile | null =>
+  first !== undefined && later.every(({ size }) => size === 0) ? first : null;
 
 /** Returns null if the file has commands. */
 async function openSnapshot(file: DataFile, setup: Setup): Promise<KeySource | null> {
@@ -46,14 +49,20 @@ async function openSnapshot(file: DataFile, setup: Setup): Promise<KeySource | n
   return { survey, omittedCount: 0, items, [Symbol.asyncDispose]: () => Promise.resolve() };
 }
 
+interface Replaying {
+  readonly AofReplay: typeof AofReplay;
+  readonly TemporaryRedis: typeof TemporaryRedis;
+}
+
 async function openReplay(files: readonly DataFile[], setup: Setup): Promise<KeySource> {
-  const module: { readonly AofReplay?: typeof AofReplay } = await import('../aof/replay.ts');
-  if (module.AofReplay === undefined)
+  const module: Partial<Replaying> = await import('../aof/replay.ts');
+  if (module.AofReplay === undefined || module.TemporaryRedis === undefined)
     throw new KvraftError(
       'INVALID_CONFIG',
       'an append-only file needs the kvraft package, instead of kvraft-client',
     );
-  const replay = await module.AofReplay.open(setup.signal);
+  const redis = new module.TemporaryRedis(setup.signal);
+  const replay = new module.AofReplay(redis);
   const survey = new Survey(setup.nowMs, setup.destination);
   let total = 0;
   try {
@@ -63,7 +72,7 @@ async function openReplay(files: readonly DataFile[], setup: Setup): Promise<Key
       total += keysIn(items);
     }
   } catch (error) {
-    await replay[Symbol.asyncDispose]();
+    await redis[Symbol.asyncDispose]();
     throw error;
   }
   async function* items(): AsyncGenerator<readonly RdbItem[], void> {
@@ -77,11 +86,15 @@ async function openReplay(files: readonly DataFile[], setup: Setup): Promise<Key
     survey,
     omittedCount: replay.expiredCount,
     items,
-    [Symbol.asyncDispose]: () => replay[Symbol.asyncDispose](),
+    [Symbol.asyncDispose]: () => redis[Symbol.asyncDispose](),
   };
 }
 
-async function replayFiles(replay: AofReplay, files: readonly DataFile[], setup: Setup): Promise<void> {
+export async function replayFiles(
+  replay: AofReplay,
+  files: readonly DataFile[],
+  setup: Setup,
+): Promise<void> {
   const bytes = files.reduce((sum, { size }) => sum + size, 0);
   using progress = progressOf(setup, 'replaying', 'bytes', bytes);
   for (const file of files) {
@@ -95,7 +108,11 @@ async function replayFiles(replay: AofReplay, files: readonly DataFile[], setup:
 }
 
 /** Adds the name of the file to an error, if there are several. */
-async function inFile<T>(file: DataFile, files: readonly DataFile[], read: () => Promise<T>): Promise<T> {
+export async function inFile<T>(
+  file: DataFile,
+  files: readonly DataFile[],
+  read: () => Promise<T>,
+): Promise<T> {
   try {
     return await read();
   } catch (error) {
@@ -107,7 +124,7 @@ async function inFile<T>(file: DataFile, files: readonly DataFile[], read: () =>
 const keysIn = (items: readonly RdbItem[]): number =>
   items.filter((item) => item.kind === 'key' && item.isFirst).length;
 
-function progressOf(
+export function progressOf(
   { reporter }: Setup,
   what: string,
   unit: string,

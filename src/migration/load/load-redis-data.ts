@@ -3,19 +3,20 @@
  * Each replaces its key in the cluster, so a load can be repeated.
  */
 import type { Send } from '../../api/collections/commands.ts';
-import type { RdbItem } from '../../api/redis/rdb/items.ts';
+import type { LibraryItem, RdbItem } from '../../api/redis/rdb/items.ts';
 import { ageText } from '../../base/age-text.ts';
 import { redisOf } from '../../client/collections.ts';
 import { databaseCount } from '../../client/databases.ts';
 import type { Client } from '../../client/index.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
 import { silentReporter, type Reporter } from '../../common/reporter.ts';
+import type { SourceFile } from '../../common/source-file.ts';
 import { DatabaseMap } from '../database-map.ts';
 import { loadLibraries } from '../libraries.ts';
 import { KeyLoader } from '../rdb/key-loader.ts';
 import { Losses } from '../rdb/losses.ts';
 import { DataFile } from './data-file.ts';
-import { openKeys, type KeySource } from './key-source.ts';
+import { openKeys } from './key-source.ts';
 import { selectFiles } from './select-files.ts';
 import { hasDatabase, type Destination } from './survey.ts';
 
@@ -27,8 +28,6 @@ export interface RedisLoadOptions {
   readonly databases?: DatabaseMap;
   readonly signal?: AbortSignal;
   readonly reporter?: Reporter;
-  /** Receives all that the files contain, once. */
-  readonly onItems?: (items: readonly RdbItem[]) => void;
 }
 
 export interface RedisLoadResult {
@@ -43,36 +42,45 @@ export interface RedisLoadResult {
  * `path` is a data directory, its `appendonlydir`, a manifest, an append-only file or an RDB file. Rejects with `NOT_FOUND` if a
  * directory has none of these.
  */
-export async function loadRedisData(
+export function loadRedisData(
   client: Client,
   path: string,
   options: RedisLoadOptions = {},
 ): Promise<RedisLoadResult> {
   const { name: given = path, skipUnsupported = false, databases = new DatabaseMap() } = options;
   const { signal = new AbortController().signal, reporter = silentReporter } = options;
-  const { name, files: sources } = await selectFiles({ path, name: given }, reporter);
-  const files: DataFile[] = [];
-  const nowMs = Date.now();
-  let isWriting = false;
-  try {
-    for (const source of sources) files.push(await DataFile.open(source));
+  return withDataFiles({ path, name: given }, reporter, async (files, load) => {
+    const nowMs = Date.now();
     const destination = { map: databases, count: await databaseCount(client, { signal }) };
     await using keys = await openKeys(files, { nowMs, destination, signal, reporter });
     for (const warning of keys.survey.check(skipUnsupported)) reporter.warn(warning);
     reporter.notice(await describeAge(files, given === path, nowMs));
-    isWriting = true;
+    load.leavesKeys = true;
     const { send, write } = redisOf(client, signal);
-    for (const line of Losses.linesOf(await loadLibraries({ send, write }, keys.survey.libraries))) {
-      if (!skipUnsupported) throw invalid(`cannot load ${line}; use --skip-unsupported to load the rest`);
-      reporter.warn(`not supported: ${line}`);
-    }
-    return {
-      name,
-      ...(await writeKeys(keys, write, destination, nowMs, options.onItems)),
-    };
+    await writeLibraries({ send, write }, keys.survey.libraries, { skipUnsupported, reporter });
+    await using loader = new KeyLoader((database, commands) => write(databases.targetOf(database), commands));
+    const filter = new KeyFilter(destination, nowMs);
+    for await (const items of keys.items()) await loader.add(items.filter(filter.isLoaded));
+    await loader.finish();
+    return { name: load.name, keys: loader.keys, expired: keys.omittedCount + filter.expired };
+  });
+}
+
+/** Opens the files for a load, and adds to its error whether it `leavesKeys`. */
+export async function withDataFiles<Result>(
+  source: SourceFile,
+  reporter: Reporter,
+  run: (files: readonly DataFile[], load: { readonly name: string; leavesKeys: boolean }) => Promise<Result>,
+): Promise<Result> {
+  const { name, files: sources } = await selectFiles(source, reporter);
+  const files: DataFile[] = [];
+  const load = { name, leavesKeys: false };
+  try {
+    for (const each of sources) files.push(await DataFile.open(each));
+    return await run(files, load);
   } catch (error) {
     if (!(error instanceof KvraftError)) throw error;
-    const message = isWriting
+    const message = load.leavesKeys
       ? `${error.message}; ${name} may be partly loaded, and loading it again is safe`
       : `nothing was loaded from ${name}: ${error.message}`;
     throw new KvraftError(error.code, message, { outcome: error.outcome, cause: error });
@@ -81,33 +89,38 @@ export async function loadRedisData(
   }
 }
 
-async function writeKeys(
-  source: KeySource,
-  write: Send,
-  destination: Destination,
-  nowMs: number,
-  onItems: RedisLoadOptions['onItems'],
-): Promise<Omit<RedisLoadResult, 'name'>> {
-  await using loader = new KeyLoader((database, commands) =>
-    write(destination.map.targetOf(database), commands),
-  );
-  let expired = source.omittedCount;
-  const isLoaded = (item: RdbItem): boolean => {
+export async function writeLibraries(
+  server: { readonly send: Send; readonly write: Send },
+  libraries: readonly LibraryItem[],
+  { skipUnsupported, reporter }: Required<Pick<RedisLoadOptions, 'skipUnsupported' | 'reporter'>>,
+): Promise<void> {
+  for (const line of Losses.linesOf(await loadLibraries(server, libraries))) {
+    if (!skipUnsupported) throw invalid(`cannot load ${line}; use --skip-unsupported to load the rest`);
+    reporter.warn(`not supported: ${line}`);
+  }
+}
+
+/** Leaves out the keys that have expired, and those without a database. */
+export class KeyFilter {
+  expired = 0;
+  readonly #destination: Destination;
+  readonly #nowMs: number;
+
+  constructor(destination: Destination, nowMs: number) {
+    this.#destination = destination;
+    this.#nowMs = nowMs;
+  }
+
+  readonly isLoaded = (item: RdbItem): boolean => {
     if (item.kind !== 'key') return true;
-    if ((item.expiresAtMs ?? Infinity) > nowMs) return hasDatabase(destination, item);
-    if (item.isFirst) expired++;
+    if ((item.expiresAtMs ?? Infinity) > this.#nowMs) return hasDatabase(this.#destination, item);
+    if (item.isFirst) this.expired++;
     return false;
   };
-  for await (const items of source.items()) {
-    onItems?.(items);
-    await loader.add(items.filter(isLoaded));
-  }
-  await loader.finish();
-  return { keys: loader.keys, expired };
 }
 
 /** Call this after the files have been read. The modification time counts only for `areOriginals`, and only if the contents have none. */
-async function describeAge(
+export async function describeAge(
   files: readonly DataFile[],
   areOriginals: boolean,
   nowMs: number,

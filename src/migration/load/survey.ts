@@ -1,3 +1,4 @@
+import { DATABASES_MAX } from '../../api/collections/commands.ts';
 import {
   missingDatabase,
   lostLibrary,
@@ -37,10 +38,15 @@ export class Survey {
     this.#nowMs = nowMs;
   }
 
+  get hasLosses(): boolean {
+    return !this.#losses.isEmpty;
+  }
+
   add(items: readonly RdbItem[]): void {
     for (const item of items)
       if (item.kind === 'loss') {
         this.#losses.add(item);
+        if (item.what === 'database') this.#need(item.database as number);
         this.#hasUnsupportedCommands ||= item.what === 'command';
       } else if (item.kind === 'library') this.#addLibrary(item);
       else if (item.kind === 'key' && (item.expiresAtMs ?? Infinity) > this.#nowMs) this.#addKey(item);
@@ -57,13 +63,18 @@ export class Survey {
   }
 
   #addKey(part: KeyPart): void {
-    const { map, count } = this.#destination;
+    const { count } = this.#destination;
     const { database, name } = part;
     if (hasDatabase(this.#destination, part)) this.#databases.add(database);
     else if (part.isFirst) {
       this.#losses.add({ kind: 'loss', ...missingDatabase(count), database, name, isSkipped: true });
-      this.#neededCount = Math.max(this.#neededCount, map.targetOf(database) + 1);
+      this.#need(database);
     }
+  }
+
+  #need(database: number): void {
+    const count = this.#destination.map.targetOf(database) + 1;
+    if (count <= DATABASES_MAX) this.#neededCount = Math.max(this.#neededCount, count);
   }
 
   /** Throws if the data cannot be loaded with these options. Otherwise, it returns the warnings. */

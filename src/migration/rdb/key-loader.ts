@@ -25,10 +25,14 @@ interface Batch {
   bytes: number;
 }
 
+/** Stores a key that has a single part without commands, or returns false. */
+type Put = (part: KeyPart) => boolean;
+
 export class KeyLoader implements AsyncDisposable {
   /** The number of keys that the store has acknowledged. */
   keys = 0;
   readonly #send: Send;
+  readonly #put: Put | undefined;
   /** These never reject; `#failure` has the first error. */
   readonly #inFlight = new Set<Promise<void>>();
   #failure: { readonly error: unknown } | null = null;
@@ -38,8 +42,9 @@ export class KeyLoader implements AsyncDisposable {
   #stream: HeldStream | null = null;
   #canRestore: boolean | undefined;
 
-  constructor(send: Send) {
+  constructor(send: Send, put?: Put) {
     this.#send = send;
+    this.#put = put;
   }
 
   /** Resolves when there is capacity for more. Rejects if an earlier write has failed. */
@@ -48,10 +53,11 @@ export class KeyLoader implements AsyncDisposable {
       if (item.kind === 'loss' && item.isSkipped) await this.#discard();
       if (item.kind !== 'key') continue;
       const { type, name, rows } = item;
-      if (type === 'string') this.#addSmall(item, [['SET', name, rows[0]?.[0] as string]]);
+      const isWhole = item.isFirst && !item.hasMore;
+      if (isWhole && this.#put?.(item) === true) this.keys++;
+      else if (type === 'string') this.#addSmall(item, [['SET', name, rows[0]?.[0] as string]]);
       else if (type === 'stream') await this.#addStream(item);
-      else if (item.isFirst && !item.hasMore)
-        this.#addSmall(item, [['DEL', name], ...commandsFor(type, name, rows)]);
+      else if (isWhole) this.#addSmall(item, [['DEL', name], ...commandsFor(type, name, rows)]);
       else this.#addLarge(item, type);
       if (this.#inFlight.size >= IN_FLIGHT_MAX || this.#failure !== null)
         await this.#waitForFewerThan(IN_FLIGHT_MAX);

@@ -7,6 +7,10 @@ import { KeyNames } from '../key-names.ts';
 export class Losses {
   readonly #names = new Map<string, KeyNames>();
 
+  get isEmpty(): boolean {
+    return this.#names.size === 0;
+  }
+
   add({ what, name, database, detail }: Loss): void {
     const title = LOSSES[what] + (detail === undefined ? '' : ` ${detail}`);
     const names = this.#names.get(title) ?? new KeyNames();

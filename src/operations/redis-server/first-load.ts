@@ -3,11 +3,12 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { counted } from '../../base/counted.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { Client } from '../../client/index.ts';
 import { messageOf, type KvraftError } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
+import type { RunningServer } from '../../server/runtime/server.ts';
+import { OPERATOR } from '../config/layout.ts';
 import { entriesIn, fileToLoad, fingerprintsOf, rdbVersionOf, type Fingerprint } from './redis-files.ts';
-import { DigestBuilder } from './replicas/content-digest.ts';
+import { DigestBuilder, type Digest } from './replicas/content-digest.ts';
 import { positionOf } from './replicas/position.ts';
 import { archiveFiles } from './save-files.ts';
 import type { FileNames } from './settings.ts';
@@ -15,13 +16,11 @@ import { invalid } from './syntax.ts';
 import type { Translation } from './translate.ts';
 import type { Comparison, Volume } from './volume.ts';
 
-const PROGRESS_EVERY_MS = 5_000;
-
 export interface LoadPlan {
   /** Null if there is no data. */
   readonly file: string | null;
-  /** From before the load, so that the next start notices a Redis that was still running. */
-  readonly files: readonly Fingerprint[];
+  /** They are computed while the server starts, but before the load, so that the next start notices a Redis that was still running. */
+  readonly files: Promise<readonly Fingerprint[]>;
 }
 
 /** The append-only files that Redis would load instead of a snapshot that is new, although they are not. */
@@ -76,8 +75,10 @@ export async function planLoad(
   if (comparison !== null && keepsData(volume, comparison, translation, logger)) return null;
   const hiding = comparison === null ? [] : hidingSnapshot(volume, comparison, names);
   if (hiding.length > 0) logger.warn({}, `moved ${hiding.join(', ')} to ${archiveFiles(volume, hiding)}`);
-  const files = await fingerprintsOf(directory, names, comparison?.files);
   const file = await fileToLoad(directory, names, choices, logger);
+  const files = fingerprintsOf(directory, names, comparison?.files);
+  // The load reports a failure.
+  files.catch(() => undefined);
   if (comparison === null) volume.mark('loading');
   else
     logger.warn(
@@ -116,49 +117,55 @@ function keepsData(
   throw conflict(volume, comparison, hiding);
 }
 
-const reporterOf = (logger: Logger): Reporter => ({
-  info: (message) => logger.info({}, message),
-  notice: (message) => logger.info({}, message),
-  warn: (message) => logger.warn({}, message),
-  progress(what, unit) {
-    let loggedMs = performance.now();
-    const update = (done: number, total: number): void => {
-      if (performance.now() - loggedMs < PROGRESS_EVERY_MS) return;
-      loggedMs = performance.now();
-      logger.info({}, `${what}: ${done} of ${total} ${unit}`);
-    };
-    return { update, end: () => undefined };
-  },
-});
+export interface LoadParts {
+  readonly volume: Volume;
+  readonly server: Pick<RunningServer, 'version' | 'directLoad'>;
+  readonly translation: Translation;
+  readonly logger: Logger;
+}
 
-/** Loads the data into an empty server, and then records that the volume is complete. */
+/** Builds the state of an empty server, which must have its users, and then records that the volume is complete. */
 export async function load(
-  { file, files }: LoadPlan,
-  volume: Volume,
-  client: Client,
-  server: { readonly version: number },
-  { files: names, skipsUnsupported: skipUnsupported }: Translation,
-  logger: Logger,
+  file: string,
+  plan: LoadPlan,
+  parts: LoadParts,
+  reporter: Reporter,
 ): Promise<void> {
-  const digest = new DigestBuilder(Date.now());
-  if (file !== null) {
-    // An empty append-only file is valid, and the loader cannot distinguish the two.
-    if (file === join(volume.directory, names.snapshot) && statSync(file).size === 0)
-      throw invalid(`${file} is empty, which no snapshot is: replace or delete it`);
-    logger.info({}, `loading ${file}; the Redis port opens afterwards`);
-    const { loadRedisData } = await import('../../migration/load/load-redis-data.ts');
-    const { keys, expired } = await volume.withTemporaryFiles(() =>
-      loadRedisData(client, file, {
-        skipUnsupported,
-        reporter: reporterOf(logger),
-        onItems: (items) => digest.add(items),
-      }),
-    );
-    logger.info({ keys, expired }, `loaded ${counted(keys, 'key')}`);
-  } else logger.info({}, `starting without data, because there is no file to load in ${volume.directory}`);
+  const { volume, server, translation, logger } = parts;
+  // An empty append-only file is valid, and the loader cannot distinguish the two.
+  if (file === join(volume.directory, translation.files.snapshot) && statSync(file).size === 0)
+    throw invalid(`${file} is empty, which no snapshot is: replace or delete it`);
+  logger.info({}, `loading ${file}; until that is complete, commands that use data fail with LOADING`);
+  const { loadDirectly, DirectRedis } = await import('../../migration/load/load-directly.ts');
+  await plan.files;
+  const target = server.directLoad();
+  await target.advance();
+  const redis = new DirectRedis(target, OPERATOR);
+  const { keys, expired, summary } = await volume.withTemporaryFiles(() =>
+    loadDirectly(redis, file, {
+      skipUnsupported: translation.skipsUnsupported,
+      reporter,
+      newSummary: () => new DigestBuilder(Date.now()),
+    }),
+  );
+  await target.advance();
+  await redis.end();
   const { version } = server;
+  await target.publish();
+  await recordLoad(plan, parts, version, summary.digest);
+  target.end();
+  logger.info({ keys, expired }, `loaded ${counted(keys, 'key')}`);
+}
+
+export async function recordLoad(
+  { file, ...plan }: LoadPlan,
+  { volume, translation: { files: names } }: LoadParts,
+  version: number,
+  digest?: Digest,
+): Promise<void> {
+  const files = await plan.files;
   const rdbVersion = await rdbVersionOf(volume.directory, files, volume.record.rdbVersion);
-  const loaded = await positionOf(file, volume.directory, names, digest.digest);
+  const loaded = await positionOf(file, volume.directory, names, digest);
   volume.recordSync({
     files,
     names,

@@ -15,7 +15,9 @@ import type {
   WriteBackRequest,
 } from '../../server/protocols/redis/snapshots.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
+import { LOADING } from '../../server/status/subsystems/access.ts';
 import { SAVE_POLICIES } from './dump-writer.ts';
+import type { LoadProgress } from './load-progress.ts';
 import { entriesIn } from './redis-files.ts';
 import { saveFiles } from './save-files.ts';
 import type { Translation } from './translate.ts';
@@ -52,6 +54,8 @@ interface SavesParts {
   readonly server: Pick<RunningServer, 'version' | 'redisHost'>;
   readonly clock: Clock;
   readonly logger: FailureLog;
+  /** Present if the server has yet to load the files. It saves nothing until `loaded`. */
+  readonly load?: LoadProgress | undefined;
   /** Returns false on a replica whose primary saves. Its files then change only on request. */
   readonly isAutomatic?: () => boolean;
   /** Stops the process. */
@@ -94,10 +98,12 @@ export class Saves implements Snapshots {
   readonly #rewrites = new Outcomes();
   #isAppendOnly: boolean;
   #isStopping = false;
+  #load: LoadProgress | undefined;
 
   constructor(parts: SavesParts) {
     const { volume, translation, clock } = parts;
     this.#parts = parts;
+    this.#load = parts.load;
     this.parameters = {
       dir: encodeUtf8(realpathSync(volume.directory)),
       dbfilename: encodeUtf8(translation.files.snapshot),
@@ -132,6 +138,18 @@ export class Saves implements Snapshots {
     this.#noteSettings();
   }
 
+  get isLoading(): boolean {
+    return this.#load !== undefined;
+  }
+
+  /** Call this when the volume has recorded the load. */
+  loaded(): void {
+    const { volume, clock } = this.#parts;
+    this.#load = undefined;
+    this.#savedVersion = volume.record.version;
+    this.#savedMs = clock.monotonicMs();
+  }
+
   get isBusy(): boolean {
     return [...this.#runs].some(({ kind }) => kind === 'bgsave');
   }
@@ -139,6 +157,7 @@ export class Saves implements Snapshots {
   get info(): Fields {
     const [run, rewrite] = [isInBackground, isRewrite].map((is) => [...this.#runs].find(is));
     return {
+      ...this.#load?.info,
       rdb_changes_since_last_save: this.#changes,
       rdb_bgsave_in_progress: Number(run !== undefined),
       rdb_last_bgsave_status: this.#snapshots.status,
@@ -170,6 +189,7 @@ export class Saves implements Snapshots {
   }
 
   writeBack(request: WriteBackRequest): Promise<SavedFiles> {
+    if (this.isLoading) return Promise.reject(new KvraftError('RESTORING', LOADING, { retryable: true }));
     return this.#request('save', { request });
   }
 
@@ -205,6 +225,7 @@ export class Saves implements Snapshots {
   }
 
   get #changes(): number {
+    if (this.isLoading) return 0;
     const { version } = this.#parts.server;
     return this.#savedVersion === null ? Math.max(1, version) : version - this.#savedVersion;
   }
@@ -230,7 +251,8 @@ export class Saves implements Snapshots {
     await this.#host.drainClients(clientId);
     this.#abort(({ kind }) => kind !== 'stop');
     await Promise.allSettled([this.#last]);
-    if (mode === 'nosave' || (mode === 'default' && this.#appliedRules.length === 0)) return true;
+    if (this.isLoading || mode === 'nosave' || (mode === 'default' && this.#appliedRules.length === 0))
+      return true;
     // When all containers stop, the others are usually gone before the primary.
     if (!(await this.#catchUp())) logger.warn({}, UNCONFIRMED);
     const exists = entriesIn(volume.directory, translation.files).includes(translation.files.snapshot);
@@ -258,7 +280,8 @@ export class Saves implements Snapshots {
     const isDue = this.#appliedRules.some(
       ({ seconds, changes }) => this.#changes >= changes && nowMs - this.#savedMs >= 1_000 * seconds,
     );
-    if (isDue && this.#runs.size === 0 && nowMs >= this.#rulesResumeMs) void this.save('rule');
+    if (isDue && !this.isLoading && this.#runs.size === 0 && nowMs >= this.#rulesResumeMs)
+      void this.save('rule');
     this.#timer = clock.setTimer(CHECK_EVERY_MS, this.#checkRules);
   };
 

@@ -23,7 +23,7 @@ function logSurroundings(translation: Translation, logger: FailureLog): void {
     );
 }
 
-/** Locks the directory. `start` starts the server, and `open` then loads the data and opens the Redis ports. */
+/** Locks the directory. `start` starts the server, and `open` then opens the Redis ports and loads the data. */
 export async function prepareRedis(translation: Translation) {
   const volume = new Volume(translation.directory);
   const configured = new ConfiguredUsers(translation, volume);

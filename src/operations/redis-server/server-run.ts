@@ -1,4 +1,4 @@
-/** One run of the server. A primary loads Redis's data and sets the users before it opens a Redis port. Joining a cluster takes another run. */
+/** One run of the server. A primary sets the users, opens the Redis ports, and then loads Redis's data. Joining a cluster takes another run. */
 import { statfsSync } from 'node:fs';
 import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
 import { resolve } from 'node:path';
@@ -6,6 +6,7 @@ import { encodeUtf8 } from '../../base/byte-strings.ts';
 import type { Logger } from '../../base/logger.ts';
 import { isLoopback } from '../../base/loopback.ts';
 import { nodeClock } from '../../base/node-clock.ts';
+import type { Client } from '../../client/index.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
 import { isTmpfs } from '../../common/memory-files.ts';
@@ -19,7 +20,8 @@ import { launch } from '../serve/launch.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
 import type { ConfiguredUsers } from './configured-users.ts';
 import { applyDatabases, prepareDatabases } from './databases.ts';
-import { load, planLoad, type LoadPlan } from './first-load.ts';
+import { load, planLoad, recordLoad, type LoadPlan } from './first-load.ts';
+import { LoadProgress } from './load-progress.ts';
 import { redisSource } from './own-server.ts';
 import { credentialsOf } from './replicas/contact.ts';
 import { CLAIMABLE_MS } from './replicas/decisions.ts';
@@ -150,6 +152,11 @@ function recordStop(
   }
 }
 
+async function asOwner(server: RunningServer, work: (client: Client) => Promise<unknown>): Promise<void> {
+  const client = await connectAsOwner(server, OWN_TIMEOUT_MS);
+  await work(client).finally(() => client.close());
+}
+
 export interface RunParts extends ServerIncarnation, Pick<ReplicaSetParts, 'restart'> {
   readonly volume: Volume;
   readonly translation: Translation;
@@ -161,7 +168,7 @@ export interface RunParts extends ServerIncarnation, Pick<ReplicaSetParts, 'rest
 
 export interface Run {
   readonly server: RunningServer;
-  /** Loads the data, and opens the Redis ports. */
+  /** Opens the Redis ports, and loads the data. */
   open(): Promise<void>;
   /** Precedes a stop by a signal. */
   leave(signal: string): Promise<void>;
@@ -225,37 +232,60 @@ export async function startRun(parts: RunParts): Promise<Run> {
     await server.stop();
     recordStop(volume, server, { stoppedAtMs, isNoSave }, logger);
   };
-  const configure = async (toLoad: LoadPlan | null): Promise<void> => {
-    const client = await connectAsOwner(server, OWN_TIMEOUT_MS);
-    try {
-      if (toLoad !== null) {
-        await prepareDatabases(client, server.release, translation.databases);
-        await load(toLoad, volume, client, server, translation, logger);
-      }
+  // The other members can reach a server only at its Redis port, so it cannot wait for them before it opens that.
+  const isAlone = !isMember || plan !== null;
+  const setup = { server, translation, configured, volume, logger };
+  const configure = async (): Promise<void> => {
+    await asOwner(server, async (client) => {
       await applyDatabases(client, server.release, translation.databases, logger);
-      await setUsers({ server, translation, configured, volume, logger }, client);
-    } finally {
-      await client.close();
-    }
+      await setUsers(setup, client);
+    });
     await server.configureRedis(settings);
   };
-  const prepare = async (): Promise<void> => {
-    // The other members can reach a server only at its Redis port, so it cannot wait for them before it opens that.
-    const isAlone = !isMember || plan !== null;
-    if (isAlone) await configure(plan);
-    const isAutomatic = (): boolean => replicas.savesByRule;
-    saves = new Saves({ volume, translation, server, clock: nodeClock, logger, isAutomatic, onShutdown });
+  const newSaves = (load?: LoadProgress): Saves =>
+    (saves = new Saves({
+      ...setup,
+      clock: nodeClock,
+      load,
+      isAutomatic: () => replicas.savesByRule,
+      onShutdown,
+    }));
+  /** The ports are open meanwhile, so the users come first. */
+  const loadFile = async (file: string, toLoad: LoadPlan): Promise<void> => {
+    await asOwner(server, async (client) => {
+      await prepareDatabases(client, server.release, translation.databases);
+      await setUsers(setup, client);
+    });
+    const progress = new LoadProgress(nodeClock, logger);
+    const waiting = newSaves(progress);
+    await server.serveRedis(settings, waiting);
+    await load(file, toLoad, setup, progress.reporter);
+    await asOwner(server, (client) => applyDatabases(client, server.release, translation.databases, logger));
+    await server.configureRedis(settings);
+    if (phase === 'starting') phase = 'serving';
+    waiting.loaded();
+  };
+  const serveExisting = async (): Promise<void> => {
+    if (isAlone) await configure();
+    if (plan !== null) {
+      logger.info({}, `starting without data, because there is no file to load in ${volume.directory}`);
+      await recordLoad(plan, setup, server.version);
+    }
+    const ready = newSaves();
     const canHaveReplicas = !isLocal(settings) && !(settings.isProtected && configured.wasDefaultOpen);
     const { loaded, foundedAtMs = 0 } = volume.record;
     const isNew = loaded === null && Date.now() - foundedAtMs < CLAIMABLE_MS;
     if (volume.member.stage === 'alone' && server.version === 0 && isNew && canHaveReplicas)
       replicas.awaitClaims();
     if (phase === 'starting') phase = 'serving';
-    await server.serveRedis(settings, saves);
+    await server.serveRedis(settings, ready);
+  };
+  const prepare = async (): Promise<void> => {
+    await (plan?.file == null ? serveExisting() : loadFile(plan.file, plan));
     if (settings.isMemoryOnly) warnOfDisk(volume, server, logger);
     warnOfOutputLimits(settings, server, logger);
     logReady(settings, logger);
-    replicas.start(isAlone ? null : () => configure(null));
+    replicas.start(isAlone ? null : configure);
   };
   const open = (): Promise<void> =>
     prepare().catch(async (error: unknown) => {

@@ -98,6 +98,9 @@ export interface StoreBackend {
   sampleKeys?(range: Pick<RangeOptions, 'start' | 'end'>, count: number): StateKey[];
   /** Only one write may be in progress at a time. An abandoned write has no effect. */
   beginWrite(): BackendWrite;
+  /** See `Store.beginBulk`. The first write that is committed after `endBulk` makes all entries durable. */
+  beginBulk?(): void;
+  endBulk?(): void;
   /** See `Store.shrink`. */
   shrink(done: Done, spareBytes: number, erases?: boolean): void;
   /** See `Store`. Absent in a backend that reads its disk only when it opens. */

@@ -11,8 +11,8 @@ import type { StateKey } from './store.ts';
  * deleted key), key, value. Numbers are little-endian.
  */
 
-const HEADER_BYTES = 6;
-const DELETED = 0xffff_ffff;
+export const HEADER_BYTES = 6;
+export const DELETED = 0xffff_ffff;
 
 /** The number of bytes that `writeRecord` writes. */
 export function recordBytes(key: StateKey, value: Layered): number {
@@ -39,7 +39,7 @@ export function writeEntry(target: Buffer, offset: number, entry: Entry): number
   return offset + entryRecordBytes(entry);
 }
 
-function writeHeader(target: Buffer, offset: number, keyBytes: number, valueBytes: number): void {
+export function writeHeader(target: Buffer, offset: number, keyBytes: number, valueBytes: number): void {
   target.writeUInt16LE(keyBytes, offset);
   target.writeUInt32LE(valueBytes, offset + 2);
 }

@@ -15,6 +15,7 @@ import {
   type StoreBackend,
 } from './backend.ts';
 import { mayHoldFileChunks, readRecords, recordBytes, writeRecord } from './batch-format.ts';
+import { removeRuns, Runs } from './bulk/runs.ts';
 import type { Generation } from './generation.ts';
 import { POSITION_KEY } from './keys.ts';
 import { removeCopy } from './lmdb-copy.ts';
@@ -106,6 +107,8 @@ class LmdbBackend implements StoreBackend {
   /** The callers that wait for the shrink in progress. Empty if there is none. */
   #shrinking: Done[] = [];
   #checkpointsUntilShrink = 0;
+  /** Null except during a bulk load. */
+  #runs: Runs | null = null;
   #isClosed = false;
 
   constructor(directory: string, startThread: () => WriterThread, prefetcher: DiskPrefetcher) {
@@ -128,6 +131,7 @@ class LmdbBackend implements StoreBackend {
     }
     this.#directory.removeLeftovers(this.#name);
     removeCopy(this.#path);
+    removeRuns(this.#path);
     this.#writer = new LmdbWriter(startThread, (error) => this.onFatal(error));
   }
 
@@ -140,7 +144,7 @@ class LmdbBackend implements StoreBackend {
   }
 
   get bytesOnDisk(): number {
-    return dataFileBytes(this.#path) + this.files.bytes;
+    return dataFileBytes(this.#path) + this.files.bytes + (this.#runs?.bytes ?? 0);
   }
 
   get entryBytesOnDisk(): number {
@@ -160,6 +164,7 @@ class LmdbBackend implements StoreBackend {
   }
 
   get(key: StateKey): Uint8Array | undefined {
+    if (this.#runs?.isEmpty === false) return this.#runs.get(key);
     const startMs = this.prefetcher.beforeLookup(this.#dataFile, key);
     const value = this.#reader.get(key);
     this.prefetcher.afterRead(startMs, value?.length ?? 0);
@@ -167,11 +172,11 @@ class LmdbBackend implements StoreBackend {
   }
 
   has(key: StateKey): boolean {
-    return this.#reader.get(key) !== undefined;
+    return (this.#runs?.isEmpty === false ? this.#runs : this.#reader).get(key) !== undefined;
   }
 
   range(options: RangeOptions): Generator<[StateKey, Uint8Array], undefined> {
-    return this.#reader.range(options, true);
+    return this.#runs?.isEmpty === false ? this.#runs.range(options) : this.#reader.range(options, true);
   }
 
   sampleKeys(range: Pick<RangeOptions, 'start' | 'end'>, count: number): StateKey[] {
@@ -200,7 +205,16 @@ class LmdbBackend implements StoreBackend {
     };
   }
 
+  beginBulk(): void {
+    this.#runs = new Runs(this.#path, this.#writer);
+  }
+
+  endBulk(): void {
+    if (this.#runs !== null) this.#runs.isEnding = true;
+  }
+
   shrink(done: Done, spareBytes: number, erases = false): void {
+    if (this.#runs !== null) return queueMicrotask(() => done(isLoading()));
     if (this.#isClosed) return queueMicrotask(() => done(stateClosed()));
     // The shrink in progress may work in place, or may have copied an entry before its deletion.
     if (erases && this.#shrinking.length > 0)
@@ -236,6 +250,7 @@ class LmdbBackend implements StoreBackend {
   }
 
   openSnapshot(): BackendSnapshot {
+    if (this.#runs !== null) throw isLoading();
     const { reader, release, position, hasJournal } = this.#holdLatest();
     const files = this.files.hold();
     let open = true;
@@ -267,6 +282,7 @@ class LmdbBackend implements StoreBackend {
 
   close(done: Done): void {
     this.#isClosed = true;
+    this.#runs?.close();
     this.#closeFiles();
     this.#cleanups.whenIdle(() => this.#writer.stop(() => closeEnv(this.#states, done)));
   }
@@ -299,6 +315,7 @@ class LmdbBackend implements StoreBackend {
   #commit(directory: string, position: Position, done: Done): void {
     if (directory !== this.#path) return;
     const record = nextRecord(this.#record, position);
+    if (this.#runs !== null) return this.#commitToRuns(this.#runs, record, done);
     const request = { type: 'write', directory, position: encodePosition(record) } as const;
     this.#writeId = this.#writer.request(request, 'cannot write the state', (error, details) => {
       this.#writeId = null;
@@ -311,6 +328,31 @@ class LmdbBackend implements StoreBackend {
       this.#endTurn();
       done(error);
     });
+  }
+
+  #commitToRuns(runs: Runs, record: PositionRecord, done: Done): void {
+    const end: Done = (error) => {
+      this.#endTurn();
+      done(error);
+    };
+    const written = (isBuilt: boolean): void => {
+      this.files.noteWrite();
+      this.#record = record;
+      if (isBuilt) {
+        this.#reopen(null);
+        this.#runs = null;
+        runs.close();
+      }
+      end(null);
+    };
+    // An exception in a callback must be as fatal as after any other write.
+    runs.write(encodePosition(record)).then(
+      (isBuilt) => queueMicrotask(() => written(isBuilt)),
+      (error: unknown) =>
+        queueMicrotask(() =>
+          end(error instanceof KvraftError ? error : diskError(error, 'cannot write the state')),
+        ),
+    );
   }
 
   /** Whether the file can be shrunk, and its free pages take at least this many bytes and this share of it. */
@@ -423,21 +465,25 @@ class LmdbBackend implements StoreBackend {
     });
   }
 
-  /** Switches to the file that has replaced `oldFile`. Open snapshots continue to read the old one. */
-  #reopen(oldFile: number): void {
+  /** Switches to the file that has replaced `oldFile`, which is null if it is small. Open snapshots continue to read the old one. */
+  #reopen(oldFile: number | null): void {
     const states = this.#states;
     const snapshots = this.#snapshots;
     try {
       this.#states = openStates(this.#path);
     } catch (error) {
-      fs.closeSync(oldFile);
+      if (oldFile !== null) fs.closeSync(oldFile);
       return this.onFatal(error as Error);
     }
     this.#reader = this.#readerOf(this.#states.current);
     this.#snapshots = new InFlight();
     this.#checkpointsUntilShrink = 0;
     this.#cleanups.start();
-    snapshots.whenIdle(() => closeEnv(states, () => fs.close(oldFile, this.#cleanups.finish)));
+    snapshots.whenIdle(() =>
+      closeEnv(states, () =>
+        oldFile === null ? this.#cleanups.finish() : fs.close(oldFile, this.#cleanups.finish),
+      ),
+    );
   }
 
   get #path(): string {
@@ -509,6 +555,9 @@ class LmdbBackend implements StoreBackend {
     });
   }
 }
+
+const isLoading = (): KvraftError =>
+  new KvraftError('OVERLOADED', 'the state is being loaded', { retryable: true });
 
 const openStates = (directory: string): EnvStates => new EnvStates(directory, openEnv(directory, false));
 

@@ -17,23 +17,27 @@ const copyOf = (directory: string): string => `${directory}/copy`;
 export const removeCopy = (directory: string): void =>
   fs.rmSync(copyOf(directory), { recursive: true, force: true });
 
+/** Returns an empty directory for a copy. */
+export function beginCopy(directory: string): string {
+  removeCopy(directory);
+  fs.mkdirSync(copyOf(directory), PRIVATE_DIRECTORY);
+  return copyOf(directory);
+}
+
 /**
  * A copy of an environment without its free pages. LMDB never shrinks a file, so the copy replaces it.
  *
  * The writer thread copies the entries in key order, between checkpoints, and repeats each checkpoint in the part that
- * it has copied. That part therefore always equals the original. Until `replace`, a crash leaves the original unchanged.
+ * it has copied. That part therefore always equals the original. Until `replaceWithCopy`, a crash leaves the original unchanged.
  */
 export class EnvCopy {
-  readonly #directory: string;
   readonly #writer: EnvWriter;
   /** All keys below this one have been copied. */
   #next: StateKey = '';
 
   constructor(directory: string, openEnv: (directory: string) => Env) {
-    this.#directory = directory;
-    removeCopy(directory);
-    fs.mkdirSync(copyOf(directory), PRIVATE_DIRECTORY);
-    this.#writer = new EnvWriter(copyOf(directory), openEnv(copyOf(directory)));
+    const copy = beginCopy(directory);
+    this.#writer = new EnvWriter(copy, openEnv(copy));
   }
 
   /** Copies more entries. Returns true once the copy is complete and durable. */
@@ -58,15 +62,14 @@ export class EnvCopy {
   close(): Promise<void> {
     return this.#writer.close();
   }
+}
 
-  /**
-   * Puts the closed copy in the place of the original, whose readers continue to see the old file. The lock file is replaced too,
-   * because the library identifies an environment by it. If this throws, the directory must not be written to again.
-   */
-  replace(): void {
-    const directory = this.#directory;
-    for (const name of [DATA_FILE, LOCK_FILE])
-      fs.renameSync(`${copyOf(directory)}/${name}`, `${directory}/${name}`);
-    nodeVfs.syncDirectory(directory);
-  }
+/**
+ * Puts a closed copy in the place of the original, whose readers continue to see the old file. The lock file is replaced too,
+ * because the library identifies an environment by it. If this throws, the directory must not be written to again.
+ */
+export function replaceWithCopy(directory: string): void {
+  for (const name of [DATA_FILE, LOCK_FILE])
+    fs.renameSync(`${copyOf(directory)}/${name}`, `${directory}/${name}`);
+  nodeVfs.syncDirectory(directory);
 }

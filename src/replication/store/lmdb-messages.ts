@@ -1,3 +1,4 @@
+import type { RunIndex, RunJob } from './bulk/run-file.ts';
 import type { MovedTree } from './lmdb-move.ts';
 
 /** A message to the writer thread that is handled immediately and gets no reply. */
@@ -23,6 +24,21 @@ export type WriterRequest =
       readonly id: number;
       readonly directory: string;
       readonly records: Uint8Array<ArrayBuffer>;
+    }
+  | {
+      /** Writes a run of a bulk load (bulk/runs.ts). The reply has its index. */
+      readonly type: 'run';
+      readonly id: number;
+      readonly directory: string;
+      readonly job: RunJob;
+    }
+  | {
+      /** Like `shrink`, but the new files have the entries of these runs, which are given from the newest to the oldest. */
+      readonly type: 'build';
+      readonly id: number;
+      readonly directory: string;
+      readonly runs: readonly string[];
+      readonly position: Uint8Array<ArrayBuffer>;
     }
   | {
       /** Drops what was collected for a write that will not be requested. */
@@ -83,6 +99,8 @@ export interface WriterDetails {
   readonly isJournaled?: boolean;
   /** For `pack`: the key at which to continue, or null after the last one. */
   readonly next?: string | null;
+  /** For `run`. */
+  readonly run?: RunIndex;
   /** For `move`. */
   readonly moved?: MovedTree | null;
 }

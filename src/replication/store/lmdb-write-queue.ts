@@ -3,8 +3,10 @@ import { beginCollection } from '../../base/begin-collection.ts';
 import type { Timer } from '../../base/clock.ts';
 import { messageOf } from '../../common/errors.ts';
 import { nodeClock } from '../../base/node-clock.ts';
+import type { RunJob } from './bulk/run-file.ts';
+import { buildEnv, writeRun } from './bulk/run-jobs.ts';
 import { EnvWriter } from './env-writer.ts';
-import { EnvCopy, removeCopy } from './lmdb-copy.ts';
+import { beginCopy, EnvCopy, removeCopy, replaceWithCopy } from './lmdb-copy.ts';
 import type { Env } from './lmdb-env.ts';
 import { failureOf } from './lmdb-failures.ts';
 import type {
@@ -90,6 +92,10 @@ export class LmdbWriteQueue {
         if (bytes >= LARGE_BATCH_BYTES) beginCollection();
         return;
       }
+      case 'run':
+        return this.#answer(request, this.#run(request.directory, request.job));
+      case 'build':
+        return this.#answer(request, this.#build(request.directory, request.runs, request.position));
       case 'discard':
         this.#batches.delete(request.directory);
         return this.#answer(request, Promise.resolve());
@@ -193,6 +199,26 @@ export class LmdbWriteQueue {
     await copy?.repeat(chunks).catch((error: unknown) => this.#endShrink(directory, error));
   }
 
+  async #run(directory: string, job: RunJob): Promise<WriterDetails> {
+    const batch = this.#batches.get(directory) ?? [];
+    this.#batches.delete(directory);
+    // A copy would lack the entries of the runs.
+    await this.#endShrink(directory, new Error('a bulk load has begun'));
+    const run = writeRun(job, batch, () => this.#writerOf(directory).read('', Infinity));
+    if (job.from === 'batch') beginCollection();
+    return { run };
+  }
+
+  async #build(directory: string, runs: readonly string[], position: Uint8Array): Promise<void> {
+    try {
+      await buildEnv(beginCopy(directory), runs, position, this.#openEnv);
+      await this.#closeWriter(directory);
+      this.#replace(directory);
+    } finally {
+      removeCopy(directory);
+    }
+  }
+
   async #pack(directory: string, from: StateKey): Promise<WriterDetails> {
     return { next: await this.#writerOf(directory).pack(from) };
   }
@@ -219,16 +245,16 @@ export class LmdbWriteQueue {
       shrink.copy = null;
       await copy.close();
       await this.#closeWriter(directory);
-      this.#replace(directory, copy);
+      this.#replace(directory);
     } catch (error) {
       return this.#endShrink(directory, error);
     }
     return this.#endShrink(directory, null);
   }
 
-  #replace(directory: string, copy: EnvCopy): void {
+  #replace(directory: string): void {
     try {
-      copy.replace();
+      replaceWithCopy(directory);
     } catch (error) {
       // Both files hold the current state, but it is unknown which one a restart will find.
       this.#broken.set(directory, new Error(`its file could not be replaced: ${messageOf(error)}`));

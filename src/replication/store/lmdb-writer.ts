@@ -25,7 +25,7 @@ interface Pending {
 }
 
 /** A request that gets a reply, without its id. */
-type Request<R extends WriterRequest = WriterRequest> = R extends { readonly id: number }
+export type Request<R extends WriterRequest = WriterRequest> = R extends { readonly id: number }
   ? Omit<R, 'id'>
   : never;
 

@@ -17,7 +17,7 @@ import { LAST_KEY } from './keys.ts';
 import { namespaces, type RangeOptions, type StateKey } from './store.ts';
 
 /** Release 3 stores keys of up to 1,909 bytes as they are. LMDB accepts 1,978 bytes, which must hold a middle chunk and a range bound. */
-const CHUNK_BYTES = 1_910;
+export const CHUNK_BYTES = 1_910;
 const DIGEST_BYTES = 32;
 
 /** Sorts after the digests of all links with one chunk. */

@@ -125,6 +125,8 @@ export class OverlayStore implements Store {
   #savesAtClose = false;
   #closeTimer: Timer | null = null;
   #isBackendClosed = false;
+  /** A bulk load reads few of the entries that it writes, so it bypasses the read cache. */
+  #isBulk = false;
 
   constructor(backend: StoreBackend, options: StoreOptions) {
     this.#backend = backend;
@@ -167,6 +169,10 @@ export class OverlayStore implements Store {
     return this.#checkpoint?.isInFlight === true;
   }
 
+  get isClosing(): boolean {
+    return this.#closing !== null;
+  }
+
   get cachedBytes(): number {
     return this.#cache.bytes;
   }
@@ -202,6 +208,7 @@ export class OverlayStore implements Store {
     if (active !== undefined) return active ?? undefined;
     const frozen = this.#checkpoint?.generation.get(key, hash);
     if (frozen !== undefined) return frozen ?? undefined;
+    if (this.#isBulk) return this.#backend.get(key);
     const cached = this.#cache.get(key, hash);
     if (cached !== undefined) return cached ?? undefined;
     const value = this.#backend.get(key);
@@ -305,6 +312,24 @@ export class OverlayStore implements Store {
     this.#clock.defer(() => {
       if (this.#failed || this.#isBackendClosed) this.#waiters.cancel();
       else if (this.#waiters.wantsCheckpoint) this.#freezeSoon();
+    });
+  }
+
+  beginBulk(): void {
+    this.#isBulk = true;
+    this.#backend.beginBulk?.();
+  }
+
+  endBulk(done: Done): void {
+    // An earlier checkpoint must not end the load, because the later writes would then take the slow way.
+    this.whenDurable((failure) => {
+      if (failure !== null) return done(failure);
+      this.#backend.endBulk?.();
+      this.whenDurable((error) => {
+        this.#isBulk = false;
+        this.#cache = new ReadCache(this.#cacheBytes);
+        done(error);
+      });
     });
   }
 
@@ -476,7 +501,7 @@ export class OverlayStore implements Store {
 
   /** Creates the checkpoint for a generation that ends at the current position. */
   #checkpointOf(generation: Generation): Checkpoint {
-    const becomesCache = this.#cache.takesWhole(generation);
+    const becomesCache = !this.#isBulk && this.#cache.takesWhole(generation);
     const checkpoint = new Checkpoint({
       backend: this.#backend,
       clock: this.#clock,
@@ -484,7 +509,7 @@ export class OverlayStore implements Store {
       commitDurations: this.commitDurations,
       writtenCost: this.#writtenCost,
       position: this.#position,
-      onEntry: becomesCache ? () => undefined : (entry) => this.#encoded(entry),
+      onEntry: becomesCache || this.#isBulk ? () => undefined : (entry) => this.#encoded(entry),
       onCheckpoint: () => {
         if (becomesCache) this.#cache.takeWhole(generation);
         this.#checkpointed(checkpoint);

@@ -220,6 +220,8 @@ export interface Store extends StateStorage {
   readonly isCheckpointing: boolean;
   /** How long the disk took to commit each checkpoint. */
   readonly commitDurations: Durations;
+  /** True once `close` has been called. */
+  readonly isClosing: boolean;
   /** The size of the read cache. */
   readonly cachedBytes: number;
   /** The size of the state on disk, excluding a snapshot that is being received. */
@@ -261,6 +263,13 @@ export interface Store extends StateStorage {
    */
   checkpoint(): void;
   whenDurable(done: (error: Error | null) => void): void;
+  /**
+   * Makes checkpoints several times cheaper until `endBulk`, for filling a store that has few entries. They are then not durable, whatever
+   * the store reports, so it must be discarded if it is closed or crashes first. It opens no snapshot meanwhile.
+   */
+  beginBulk(): void;
+  /** Calls back like `whenDurable`. */
+  endBulk(done: (error: Error | null) => void): void;
   /**
    * Returns the space that deleted entries left on disk to the file system, while reads and checkpoints continue. The store
    * also does this by itself when that space exceeds the space in use. It copies the entries if that leaves `spareBytes`

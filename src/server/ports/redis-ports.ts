@@ -12,6 +12,7 @@ import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
 import { needsNoPassword } from '../protocols/redis/acl/logins.ts';
 import type { Fields } from '../protocols/redis/cluster-view.ts';
 import { RedisListener } from '../protocols/redis/redis-listener.ts';
+import { LOADING_CLUSTER } from '../protocols/redis/replication.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { redisCluster } from './redis-cluster.ts';
@@ -116,8 +117,8 @@ export class RedisPorts implements Listener {
   /** A member opens its ports for the other servers before it has the users. A login would then fail as if its password were wrong. */
   readonly #divert: Divert = (socket, first) => {
     if (this.#parts.adopt(socket, first)) return true;
-    const { isClosed } = this.#context.service.gate;
-    if (isClosed) refuseSocket(socket, '-LOADING kvraft is receiving the data of its cluster\r\n');
+    const isClosed = this.#context.service.gate.isClosed && !this.#parts.snapshots.isLoading;
+    if (isClosed) refuseSocket(socket, `-${LOADING_CLUSTER}\r\n`);
     return isClosed;
   };
 

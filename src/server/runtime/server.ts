@@ -55,6 +55,7 @@ import { statusesOf } from '../peers/admin-client.ts';
 import { startSelfChecks } from './self-checks.ts';
 import { Opening } from './opening.ts';
 import { dataSetup } from './data-setup.ts';
+import { DirectLoad } from './direct-load.ts';
 import { successorCheck } from '../recovery/superseded.ts';
 import { describeRunningSurvivor, type Attempt, type RecoveryMode } from '../recovery/survivor.ts';
 import { clientCapacity } from '../ports/open-files.ts';
@@ -146,6 +147,8 @@ export interface RunningServer extends Announcing {
   /** Applies the others, and opens its ports. Call it at most once. */
   serveRedis(settings: RedisSettings, snapshots: Snapshots): Promise<void>;
   redisHost(): RedisHost;
+  /** Only for a Raft server without keys and without other members. */
+  directLoad(): DirectLoad;
   /** Makes this server the only member of a new cluster, without the checks of `kvraft recover`. */
   recover(): Promise<void>;
   /** The version of the last change of a key, plus the number of changes of function libraries. It is still available after `stop`. */
@@ -616,7 +619,8 @@ export class Server implements OpenServer {
     const adopt: Divert = (socket, first) => {
       if (!startsHello(first)) return false;
       // The leader connects to a joining server while that still runs its placeholder.
-      if (this.#isAnnounced) this.#transport.adopt(socket, first);
+      if (snapshots.isLoading) socket.destroy();
+      else if (this.#isAnnounced) this.#transport.adopt(socket, first);
       else {
         settings.replication.noteStranger(socket.remoteAddress ?? '');
         socket.destroy();
@@ -645,6 +649,12 @@ export class Server implements OpenServer {
 
   redisHost(): RedisHost {
     return redisHost({ ...this.#open, service: this.#service, clock: nodeClock });
+  }
+
+  directLoad(): DirectLoad {
+    const open = this.#open;
+    assert('addressBook' in open, 'only a Raft server loads its state directly');
+    return new DirectLoad(open, this.#setup.config.replica.dirtyBytesMax, () => this.#isStopping);
   }
 
   accept(stream: ConnectionStream): AcceptedConnection | null {

@@ -44,6 +44,7 @@ const delegate = (
   accept: (stream) => current().accept(stream),
   configureRedis: (settings) => current().configureRedis(settings),
   redisHost: () => current().redisHost(),
+  directLoad: () => current().directLoad(),
   view: () => current().view(),
   suggest: (addresses) => current().suggest(addresses),
   memory: current().memory,

@@ -170,7 +170,7 @@ const ALONE: RecordOptions = { hasHistory: true, isAtomic: false, allocate: perm
  * version as `old`, it does not count as another change.
  */
 export function encodeRecord(
-  view: RecordView & { readonly type?: StoredType },
+  view: RecordView & { readonly type?: StoredType | undefined },
   old?: Uint8Array,
   recordOptions = ALONE,
 ): Uint8Array {

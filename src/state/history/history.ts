@@ -99,6 +99,8 @@ export class History {
   hasOnlyBriefKeys: (share: Share) => boolean = () => false;
   /** Returns `RedisState.reservedDatabases`. It never decreases, so a key moves only from the main log to that of Redis keys. */
   reservedDatabases = (): number => DEFAULT_DATABASES;
+  /** While this is set, changes are not recorded. If there were any, `begin` must follow. */
+  isPaused = false;
   /** Incremented whenever the history is replaced, which invalidates all earlier moments. */
   epoch = 0;
   /** The version of the last change. */
@@ -197,7 +199,7 @@ export class History {
 
   /** Records an event on a storage key, with the value that the key had before. */
   append(name: EntryType, key: StateKey, before: Uint8Array | undefined, isBrief = false): void {
-    if (!this.isOn) return;
+    if (!this.isOn || this.isPaused) return;
     const type = entryType[name];
     const log = this.#isRedisKey(key) && supports(this.#release(), 'historyShares') ? this.redis : this.main;
     if (!log.isOn) {

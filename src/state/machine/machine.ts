@@ -8,6 +8,7 @@ import type { Alarms } from '../cluster/alarms.ts';
 import type { ClockReading, Outage, StateMachine } from '../../common/state-machine.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { Archived, BackupSchedule } from '../backup/restore.ts';
+import { BulkLoad } from './bulk-load.ts';
 import { ChangeFeed, type ChangeListener } from './change-feed.ts';
 import { decodeCommand, encodeCommand, type Command, type ManagingCommand } from '../commands.ts';
 import { describeCommand } from './describe.ts';
@@ -73,6 +74,9 @@ export class KvStateMachine implements StateMachine<Reply> {
   onKeyChange: (version: number, key: string) => void = () => undefined;
   /** Called synchronously by `apply` or `load` when `chosenSettings` may have changed. */
   onSettingsChange: () => void = () => undefined;
+
+  /** Set by the server while a `BulkLoad` is incomplete or can still be discarded. It is not replicated. */
+  isLoading = false;
 
   /** Set only by a `RequestGuard`. */
   gate: OperationGate | null = null;
@@ -202,6 +206,11 @@ export class KvStateMachine implements StateMachine<Reply> {
     const isNew = !supports(this.#release, 'redis');
     const { redisScriptBytesMax } = isNew ? DEFAULT_SETTINGS : this.settings;
     luaEngine(() => undefined, redisScriptBytesMax, isNew || supports(this.#release, 'functions'));
+  }
+
+  /** See `BulkLoad`. Like `recover`, this is not a command. */
+  beginLoad(user: string): BulkLoad {
+    return new BulkLoad(this.#parts, user);
   }
 
   /** Direct access to the storage and the caches, only for tests. */

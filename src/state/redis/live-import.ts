@@ -76,6 +76,18 @@ export class LiveImport {
     this.#metadata.value = { ...this.#saved, switched: distinct([...this.#saved.switched, ...switched]) };
   }
 
+  /** Begins an import for a `BulkLoad`. */
+  beginLoad(token: string, following: readonly number[], stampMs: number): void {
+    this.#holdExpiry(true, stampMs);
+    this.#metadata.value = { ...NONE, following, token };
+  }
+
+  /** Unlike the end of another import, this does not count as a switch from a Redis. */
+  endLoad(stampMs: number): void {
+    this.#metadata.value = NONE;
+    this.#holdExpiry(false, stampMs);
+  }
+
   /** Runs a block that starts with one of `IMPORT`. Any error aborts all of it. */
   run(
     db: Database,

@@ -15,7 +15,7 @@ import { Work } from './work.ts';
 /** Decoding a record reads no page. */
 const NO_PAGES = /* @__PURE__ */ new PageStore(new MemoryStorage(), new StateHash());
 
-const UNLIMITED = {
+export const UNLIMITED = {
   ...DEFAULT_SETTINGS,
   redisWorkMsBase: Infinity,
   redisWorkMsMax: Infinity,

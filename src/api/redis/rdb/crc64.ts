@@ -1,8 +1,8 @@
-/** The CRC-64 of Redis (the Jones polynomial, reflected), in 32-bit halves and four bytes at a time. */
+/** The CRC-64 of Redis (the Jones polynomial, reflected), in 32-bit halves and eight bytes at a time. */
 import { CHECKSUM_BYTES } from './format.ts';
 
 const POLYNOMIAL = { high: 0x95ac_9329, low: 0xac4b_c9b5 } as const;
-const SLICES = 4;
+const SLICES = 8;
 
 /** Entry 256 × n + b is the checksum of the byte b followed by n zero bytes. */
 function createTables(): readonly [low: Int32Array, high: Int32Array] {
@@ -24,11 +24,15 @@ function createTables(): readonly [low: Int32Array, high: Int32Array] {
 
 let tables: ReturnType<typeof createTables> | undefined;
 
-const lookUp = (table: Int32Array, word: number): number =>
-  (table[768 + (word & 255)] as number) ^
-  (table[512 + ((word >>> 8) & 255)] as number) ^
-  (table[256 + ((word >>> 16) & 255)] as number) ^
-  (table[word >>> 24] as number);
+const lookUp = (table: Int32Array, first: number, second: number): number =>
+  (table[1_792 + (first & 255)] as number) ^
+  (table[1_536 + ((first >>> 8) & 255)] as number) ^
+  (table[1_280 + ((first >>> 16) & 255)] as number) ^
+  (table[1_024 + (first >>> 24)] as number) ^
+  (table[768 + (second & 255)] as number) ^
+  (table[512 + ((second >>> 8) & 255)] as number) ^
+  (table[256 + ((second >>> 16) & 255)] as number) ^
+  (table[second >>> 24] as number);
 
 export class Crc64 {
   #low = 0;
@@ -40,10 +44,11 @@ export class Crc64 {
     let low = this.#low;
     let high = this.#high;
     let at = 0;
-    for (; at + SLICES <= bytes.length; at += SLICES) {
-      const word = low ^ view.getInt32(at, true);
-      low = high ^ lookUp(lows, word);
-      high = lookUp(highs, word);
+    for (const last = bytes.length - SLICES; at <= last; at += SLICES) {
+      const first = low ^ view.getInt32(at, true);
+      const second = high ^ view.getInt32(at + 4, true);
+      low = lookUp(lows, first, second);
+      high = lookUp(highs, first, second);
     }
     for (; at < bytes.length; at++) {
       const index = (low ^ view.getUint8(at)) & 255;

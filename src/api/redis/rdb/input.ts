@@ -1,5 +1,5 @@
 /** Reads the lengths, numbers and strings of RDB data that arrives in chunks. */
-import { bytesOf } from '../../../base/byte-strings.ts';
+import { bytesOf, textOfPart } from '../../../base/byte-strings.ts';
 import { limits } from '../../../common/limits.ts';
 import { damaged, PREFIX } from './format.ts';
 
@@ -79,15 +79,15 @@ export class Input {
 
   /** Returns the empty string in place of an oversized one. */
   *string(): Reading<string> {
-    const first = this.#buffer[this.#at] ?? PREFIX.bits14;
-    // Most strings are short and have arrived.
-    if (first < PREFIX.bits14 && !this.#lacks(1 + first))
-      return this.#buffer.toString('latin1', this.#at + 1, (this.#at += 1 + first));
+    const start = this.#skipShortString();
+    if (start >= 0) return textOfPart(this.#buffer, start, this.#at);
     return (yield* this.packed(limits.valueBytesCeiling))?.toString('latin1') ?? '';
   }
 
   /** A string as bytes, or null if it is oversized. */
   *packed(bytesMax = PACKED_BYTES_MAX): Reading<Buffer | null> {
+    const start = this.#skipShortString();
+    if (start >= 0) return this.#buffer.subarray(start, this.#at);
     const bytes = yield* this.#stringUpTo(bytesMax);
     if (bytes === null) this.#events.onOversized();
     return bytes;
@@ -95,6 +95,18 @@ export class Input {
 
   *skipString(): Reading {
     yield* this.#stringUpTo(0);
+  }
+
+  /** Most strings are below 16 KiB, are not encoded, and have arrived. This passes such a one and returns its offset, or else returns -1. */
+  #skipShortString(): number {
+    const first = this.#buffer[this.#at] ?? PREFIX.bits32;
+    if (first >= PREFIX.bits32) return -1;
+    const start = this.#at + (first < PREFIX.bits14 ? 1 : 2);
+    const length =
+      first < PREFIX.bits14 ? first : ((first - PREFIX.bits14) << 8) | (this.#buffer[start - 1] ?? 0);
+    if (start + length > this.#buffer.length) return -1;
+    this.#at = start + length;
+    return start;
   }
 
   *#stringUpTo(bytesMax: number): Reading<Buffer | null> {

@@ -6,6 +6,7 @@
  *     zipmap      count (u8), pairs, 255; unused bytes can follow each value
  *     intset      width (u32), count (u32), ascending integers
  */
+import { textOfPart } from '../../../base/byte-strings.ts';
 import { damaged } from './format.ts';
 
 export type Elements = Generator<string, undefined, undefined>;
@@ -62,7 +63,7 @@ class Cursor {
   }
 
   text(length: number): string {
-    return this.#bytes.toString('latin1', this.skip(length), this.at);
+    return textOfPart(this.#bytes, this.skip(length), this.at);
   }
 
   size(): number {

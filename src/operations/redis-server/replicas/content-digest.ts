@@ -19,18 +19,31 @@ const BUCKETS = 32;
 /** Bucket n starts 2^n - 1 seconds after `startMs`. Earlier times have negative numbers. */
 function bucketOf(startMs: number, timeMs: number): number {
   if (timeMs < startMs) return -1;
+  if (timeMs === Infinity) return BUCKETS - 1;
   return Math.min(BUCKETS - 1, Math.floor(Math.log2(1 + (timeMs - startMs) / 1_000)));
 }
+
+function mix(hash: number, word: number): number {
+  const product = Math.imul(hash ^ word, 0x5bd1e995);
+  return product ^ (product >>> 15);
+}
+
+/** From this length on, copying a text to bytes and reading words is faster than reading its characters. */
+const COPIED_CHARS_MIN = 16;
+const scratch = Buffer.alloc(4_096);
+const words = new Int32Array(scratch.buffer, scratch.byteOffset, scratch.length / 4);
 
 function hashOf(seed: number, texts: Row): number {
   let hash = seed;
   for (const text of texts) {
-    for (let at = 0; at < text.length; at++) {
-      hash = Math.imul(hash ^ text.charCodeAt(at), 0x5bd1e995);
-      hash ^= hash >>> 15;
+    let at = 0;
+    while (text.length - at >= COPIED_CHARS_MIN) {
+      const count = scratch.write(at === 0 ? text : text.slice(at), 'latin1') >> 2;
+      for (let word = 0; word < count; word++) hash = mix(hash, words[word] as number);
+      at += 4 * count;
     }
-    hash = Math.imul(hash ^ (0x100 + text.length), 0x85ebca6b);
-    hash ^= hash >>> 13;
+    for (; at < text.length; at++) hash = mix(hash, text.charCodeAt(at));
+    hash = mix(hash, text.length);
   }
   return hash;
 }
@@ -65,8 +78,8 @@ export class DigestBuilder {
     const keyMs = expiresAtMs ?? Infinity;
     for (const row of rows)
       if (type === 'list') this.#addHash(hashOf(seed, [String(this.#index++), ...row]), keyMs);
-      else if (type === 'hash')
-        this.#addHash(hashOf(seed, row.slice(0, 2)), Math.min(keyMs, Number(row[2] ?? Infinity)));
+      else if (type === 'hash' && row.length > 2)
+        this.#addHash(hashOf(seed, row.slice(0, 2)), Math.min(keyMs, Number(row[2])));
       else if (type !== 'stream') this.#addHash(hashOf(seed, row), keyMs);
       else {
         const columns = row.slice(0, STREAM_COLUMNS[row[0] ?? '']);

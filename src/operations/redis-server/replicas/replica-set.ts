@@ -7,7 +7,12 @@ import { messageOf } from '../../../common/errors.ts';
 import type { MemberView } from '../../../server/members/announcing.ts';
 import { needsNoPassword } from '../../../server/protocols/redis/acl/logins.ts';
 import type { Endpoint, Fields } from '../../../server/protocols/redis/cluster-view.ts';
-import type { Contact, Replication, SettingsReport } from '../../../server/protocols/redis/replication.ts';
+import {
+  LOADING_CLUSTER,
+  type Contact,
+  type Replication,
+  type SettingsReport,
+} from '../../../server/protocols/redis/replication.ts';
 import type { ConfiguredUsers } from '../configured-users.ts';
 import { Answers } from './answers.ts';
 import { Contacts } from './contacts.ts';
@@ -94,7 +99,7 @@ export class ReplicaSet implements Replication {
 
   get refusal(): string {
     const { stage } = this.#member.record;
-    if (stage === 'joining') return 'LOADING kvraft is receiving the data of its cluster';
+    if (stage === 'joining') return LOADING_CLUSTER;
     if (stage === 'waiting' || stage === 'leaving')
       return `MASTERDOWN This server has not joined its cluster: ${this.#seeking.obstacle.replace(/\s+/g, ' ')}`;
     if (this.#hasChangedFiles) return `MASTERDOWN ${UNCONFIRMED}`;

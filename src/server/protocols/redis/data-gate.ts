@@ -2,8 +2,10 @@
 import type { RedisError } from '../../../api/redis/reply.ts';
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
 import type { Command } from '../../../state/redis/command.ts';
+import { portRowsByName } from '../../../state/redis/port-commands.ts';
 import type { RedisCluster } from './cluster-view.ts';
 import { NO_LOGIN, type PortCommand, type RedisClient } from './redis-client.ts';
+import { LOADING_FILES } from './replication.ts';
 import { error } from './wire/resp-replies.ts';
 
 export const NO_REPLICAS = error('NOREPLICAS Not enough good replicas to write.');
@@ -12,6 +14,14 @@ const PORT_COMMANDS = /^(exec|watch|sync|[ps]?subscribe|pubsub\|.*)$/;
 
 export const usesData = (command: Command | PortCommand): boolean =>
   'access' in command || PORT_COMMANDS.test(command.name);
+
+/** As in Redis, only the commands with the flag `loading` run while the server loads its files. */
+export function loadingRefusal(client: RedisClient, command: Command | PortCommand): RedisError | null {
+  if (client.setup.cluster.snapshots?.isLoading !== true) return null;
+  // In a MULTI block, ECHO and SELECT have other rows.
+  if ((portRowsByName.get(command.name) ?? command).flags.has('loading')) return null;
+  return client.isGuest ? NO_LOGIN : error(LOADING_FILES);
+}
 
 /** The error for all commands that use data, or null. */
 export function dataRefusal(client: RedisClient): RedisError | null {

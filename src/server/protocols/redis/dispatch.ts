@@ -22,7 +22,7 @@ import { serverHandlers } from './commands/server.ts';
 import { subscribeHandlers } from './commands/subscribe.ts';
 import { syncHandlers } from './commands/sync.ts';
 import { trackingHandlers } from './commands/tracking.ts';
-import { dataRefusal, lacksReplicas, NO_REPLICAS, usesData } from './data-gate.ts';
+import { dataRefusal, lacksReplicas, loadingRefusal, NO_REPLICAS, usesData } from './data-gate.ts';
 import { DataRequest } from './data-request.ts';
 import { EagerStep } from './eager-step.ts';
 import { isReplicated, type PortMode } from './cluster-view.ts';
@@ -161,7 +161,8 @@ function planCommand(client: RedisClient, args: Args): Step {
       'only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context';
     return reject(client, args, error(`ERR Can't execute '${command.name}': ${allowed}`));
   }
-  const excess = isPortCommand(command) ? null : valueExcess(client, command, args);
+  const excess =
+    loadingRefusal(client, command) ?? (isPortCommand(command) ? null : valueExcess(client, command, args));
   if (excess !== null) return reject(client, args, excess);
   if (client.setup.cluster.replication !== undefined && usesData(command)) {
     const refusal = dataRefusal(client) ?? replicasRefusal(client, command, args);

@@ -3,6 +3,10 @@
 /** The option of REPLCONF with which one server contacts another. Its value and the reply are JSON. */
 export const CONTACT_OPTION = 'kvraft';
 
+/** The errors for the commands of a server that does not have its data yet. */
+export const LOADING_FILES = 'LOADING kvraft is loading the dataset';
+export const LOADING_CLUSTER = 'LOADING kvraft is receiving the data of its cluster';
+
 /** The connection on which another server has logged in. */
 export interface Contact {
   /** The address at which it has reached this server. */

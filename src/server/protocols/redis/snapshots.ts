@@ -32,6 +32,8 @@ export interface Snapshots {
   readonly info: Readonly<Record<string, string | number>>;
   /** The Unix time of the last successful save, or else of the start. */
   readonly lastSaveS: number;
+  /** True until the server has loaded Redis's files. */
+  readonly isLoading: boolean;
   /** True while a BGSAVE runs. A save by rule does not count, because it gives way to a requested one. */
   readonly isBusy: boolean;
   /** Resolves with the reason for a failure, or an empty string. */

@@ -47,7 +47,7 @@ type Missing = string | { readonly unmatched: string };
 export interface PolicySetup {
   readonly machine: Pick<
     KvStateMachine,
-    'access' | 'quotas' | 'release' | 'settings' | 'lease' | 'leaseKeys'
+    'access' | 'quotas' | 'release' | 'settings' | 'lease' | 'leaseKeys' | 'isLoading'
   >;
   readonly rates: RequestRates;
   /** Null without an audit log. */
@@ -59,6 +59,9 @@ export interface PolicySetup {
   /** Refuses to disable authentication, after which the server would be closed. */
   readonly keepsAuthentication?: boolean | undefined;
 }
+
+const stillLoading = (): KvraftError =>
+  new KvraftError('RESTORING', "the server is loading Redis's files: try again later", { retryable: true });
 
 /**
  * Admits or refuses every request of every protocol, by the state that this server has applied: first limits, authentication and permissions,
@@ -141,6 +144,8 @@ export class Policy {
     const permissions = principal.permissions;
     if (permissions === null) return authenticationRequired();
     principal.noteRequest();
+    // The Redis port decides for each command.
+    if (machine.isLoading && principal.protocol !== 'redis') return stillLoading();
     if (this.#setup.keepsAuthentication === true && machine.access.roles.has(AWAITING_RESTORE)) {
       const writesKeys = request.type === 'write' && request.ops.some(({ op }) => op !== 'access');
       if (writesKeys || !permissions.mayAll('manage')) return awaitingRestore();

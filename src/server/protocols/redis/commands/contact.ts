@@ -3,7 +3,7 @@ import { decodeUtf8, encodeUtf8 } from '../../../../base/byte-strings.ts';
 import { withoutMapping } from '../../../../base/loopback.ts';
 import { KvraftError } from '../../../../common/errors.ts';
 import type { RedisClient, ResultOrTask } from '../redis-client.ts';
-import type { Replication } from '../replication.ts';
+import { LOADING_FILES, type Replication } from '../replication.ts';
 import { error } from '../wire/resp-replies.ts';
 
 /** Whether the user has everything that a member has: all keys, and the users. */
@@ -26,6 +26,7 @@ export function answerContact(client: RedisClient, replication: Replication, req
     replication.noteRefusal(decodeUtf8(reason));
     return error(`ERR ${reason}`);
   }
+  if (client.setup.cluster.snapshots?.isLoading === true) return error(LOADING_FILES);
   const { localAddress = '', isEncrypted = false } = principal.peer;
   const { guard } = principal;
   return (done) =>

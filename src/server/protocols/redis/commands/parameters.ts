@@ -25,6 +25,11 @@ export class Changes {
   readonly slowLog: Partial<Record<keyof SlowLogSettings, number>> = {};
   /** The changes of this server alone. */
   readonly local: (() => void)[] = [];
+
+  /** Whether the changes affect the whole cluster, apart from its users. */
+  get isReplicated(): boolean {
+    return this.events !== null || Object.keys({ ...this.maxmemory, ...this.settings }).length > 0;
+  }
 }
 
 /** Adds a value to the changes, or returns the reason why it is invalid. */

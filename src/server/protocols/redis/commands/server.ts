@@ -3,6 +3,7 @@ import type { AccessChange } from '../../../../api/access-change.ts';
 import { map, OK } from '../../../../api/redis/reply.ts';
 import { accessFailure } from '../../../../api/wire/access-changes.ts';
 import type { ResultOrTask, Handlers, RedisClient } from '../redis-client.ts';
+import { LOADING_FILES } from '../replication.ts';
 import { error, matching, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 import { role } from '../sentinel/roles.ts';
 import { setRequiredPassword } from '../acl/user-changes.ts';
@@ -32,6 +33,9 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
     if (set === null)
       return error(`ERR Unknown option or number of arguments for CONFIG SET - '${given.slice(0, 128)}'`);
     const reason = set(value, changes);
+    // The configured values of the replicated parameters are applied after a load, and would replace this one.
+    if (client.setup.cluster.snapshots?.isLoading === true && (changes.isReplicated || name === 'appendonly'))
+      return error(LOADING_FILES);
     if (reason !== undefined)
       return error(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${reason}`);
   }

@@ -1,0 +1,141 @@
+/** The Redis databases of a state machine that a `BulkLoad` fills. This keeps pace with its disk, so that the memory stays bounded. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import {
+  parseAnswer,
+  ReplyError,
+  type Commands,
+  type RedisReply,
+  type Send,
+} from '../../api/collections/commands.ts';
+import type { KeyPart } from '../../api/redis/rdb/items.ts';
+import { textOf } from '../../base/byte-strings.ts';
+import { poll } from '../../base/retry.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { programVersion } from '../../common/program-version.ts';
+import type { Store } from '../../replication/store/store.ts';
+import { decodeBlock } from '../../state/backup/backup-block.ts';
+import { StateBackup } from '../../state/backup/backup.ts';
+import type { BulkLoad } from '../../state/machine/bulk-load.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
+import { savedParts } from '../rdb/saved-parts.ts';
+
+/** A state without keys. */
+export interface LoadTarget {
+  readonly machine: KvStateMachine;
+  readonly store: Store;
+  /** The load waits for the disk once this much is only in memory. */
+  readonly dirtyBytesMax: number;
+  /** Throws after an interruption or a failure of the disk. */
+  check(): void;
+}
+
+/** A checkpoint starts at this size if none is in progress, so that the writer thread works while this one does. */
+const CHECKPOINT_BYTES_MIN = 8 * 1024 * 1024;
+/** A checkpoint on a full disk is retried without end, so the load polls instead of waiting for a callback. */
+const DISK_POLLING = { delayMs: 2 } as const;
+
+export class DirectRedis {
+  readonly databaseCount: number;
+  readonly #target: LoadTarget;
+  readonly #load: BulkLoad;
+  #isBulk = true;
+
+  /** See `BulkLoad` for the `user`. */
+  constructor(target: LoadTarget, user = '') {
+    this.#target = target;
+    target.store.beginBulk();
+    this.#load = target.machine.beginLoad(user);
+    this.databaseCount = target.machine.settings.redisDatabases;
+  }
+
+  /** Includes the expired keys. */
+  get keyCount(): number {
+    return this.#target.machine.keyCount;
+  }
+
+  /** See `BulkLoad.put`. Call `keepPace` regularly. */
+  readonly put = (part: KeyPart): boolean => {
+    if (this.#target.store.isClosing) this.#target.check();
+    return this.#load.put(part);
+  };
+
+  /** Rejects with a `ReplyError`, and changes nothing, if any command fails. Replies other than integers become `OK`. */
+  readonly write: Send = async (database, commands) => (await this.#run(database, commands, true)).slice(1);
+
+  readonly read: Send = (database, commands) => this.#run(database, commands, false);
+
+  /** Does what a server does between requests: frees deleted data, and waits for the disk. */
+  async keepPace(): Promise<void> {
+    const { store, dirtyBytesMax } = this.#target;
+    for (;;) {
+      this.#target.check();
+      if (store.dirtyBytes > Math.min(CHECKPOINT_BYTES_MIN, dirtyBytesMax / 2)) store.checkpoint();
+      if (store.dirtyBytes > dirtyBytesMax)
+        await this.#until(() => (store.checkpoint(), store.dirtyBytes <= dirtyBytesMax));
+      if (!this.#load.removeGarbage()) return;
+      await nextTurn();
+    }
+  }
+
+  /** Yields all keys that have not expired. They can be changed meanwhile. */
+  async *parts(): AsyncGenerator<KeyPart[], void> {
+    const target = this.#target;
+    await this.#checkpoint();
+    // A key that had expired before the cluster's start has the log time 1.
+    const backup = new StateBackup(target.store.holdState(), Math.max(1, target.machine.stampMs));
+    async function* blocks() {
+      for (let block; (block = backup.next(limits.snapshotChunkBytes)) !== null; target.check()) {
+        yield { entries: decodeBlock(block) ?? [] };
+        await nextTurn();
+      }
+    }
+    try {
+      const head = { id: '', clusterId: '', takenAt: '', program: programVersion, ...backup.facts };
+      yield* savedParts({ head, blocks });
+    } finally {
+      backup.close();
+    }
+  }
+
+  /** See `BulkLoad.renumber`. */
+  async renumber(targets: ReadonlyMap<number, number>): Promise<void> {
+    await this.keepPace();
+    for (const _ of this.#load.renumber(targets)) {
+      await nextTurn();
+      await this.keepPace();
+    }
+  }
+
+  /** Removes the keys that have expired, and leaves an ordinary state. The caller makes it durable. */
+  async end(): Promise<void> {
+    this.#target.check();
+    this.#load.releaseExpiry();
+    await this.keepPace();
+    this.#load.end();
+    if (this.#isBulk) await this.#checkpoint();
+  }
+
+  async #run(database: number, commands: Commands, isWrite: boolean): Promise<readonly RedisReply[]> {
+    await this.keepPace();
+    const { status, value } = this.#load.run(database, commands, isWrite);
+    // Another request in flight has left range tombstones.
+    if (status === 'deferred') return nextTurn().then(() => this.#run(database, commands, isWrite));
+    if (value === undefined) throw new KvraftError('NO_SPACE', `a write of the load was refused: ${status}`);
+    const replies = parseAnswer(textOf(value));
+    if (replies instanceof ReplyError) throw replies;
+    return replies as readonly RedisReply[];
+  }
+
+  async #checkpoint(): Promise<void> {
+    const { store } = this.#target;
+    let isDurable = false;
+    store[this.#isBulk ? 'endBulk' : 'whenDurable'](() => (isDurable = true));
+    this.#isBulk = false;
+    await this.#until(() => isDurable);
+  }
+
+  async #until(isDone: () => boolean): Promise<void> {
+    await poll(() => (this.#target.check(), isDone()), DISK_POLLING);
+  }
+}

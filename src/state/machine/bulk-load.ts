@@ -1,0 +1,215 @@
+/**
+ * Fills a state without keys from Redis's files, outside the log: without sessions, history or the limits of a request. The caller must
+ * ensure that other replicas start from a snapshot (docs/adr/0084-the-first-state-is-built-directly.md).
+ *
+ * Until `releaseExpiry`, the databases are under a live import, so their keys do not expire, as in a Redis that is loading.
+ */
+import { databaseNumbers, type Commands } from '../../api/collections/commands.ts';
+import { scoreOf, type Row } from '../../api/collections/read.ts';
+import type { BatchCommand } from '../../api/ops.ts';
+import { Writer } from '../../api/redis/encoding.ts';
+import { IMPORT } from '../../api/redis/import.ts';
+import type { KeyPart } from '../../api/redis/rdb/items.ts';
+import { databasePrefix, NO_ORIGIN, type RedisRequest } from '../../api/redis/request.ts';
+import type { OpResult } from '../../api/replies.ts';
+import { SETTINGS, type SettingChanges } from '../../api/settings.ts';
+import { rangeOf } from '../../api/transaction.ts';
+import { assert } from '../../base/assert.ts';
+import {
+  changeRecord,
+  collectionId,
+  encodeRecord,
+  recordVersion,
+  timeBase,
+  transientRecords,
+  type RecordOptions,
+  type StoredType,
+} from '../format/records.ts';
+import { Collection } from '../redis/collection.ts';
+import { Dictionary } from '../redis/dictionary.ts';
+import { UNLIMITED } from '../redis/saved-pages.ts';
+import { SortedSet } from '../redis/sorted-set.ts';
+import { Work } from '../redis/work.ts';
+import { runBatch } from '../txn/batch.ts';
+import type { Parts } from './parts.ts';
+
+const TOKEN = 'load';
+
+/** Redis has already run the commands, so they get all the work that they need. Only the limit on their memory stays. */
+const LOAD_SETTINGS = [
+  'redisWorkMsBase',
+  'redisWorkMsMax',
+  'redisChangesBytesMax',
+  'redisReplyBytesMax',
+] as const;
+
+const MOVED_PER_STEP = 256;
+
+export class BulkLoad {
+  readonly #parts: Parts;
+  readonly #user: string;
+  readonly #earlierSettings: SettingChanges;
+  readonly #work = new Work(() => undefined);
+  readonly #recordOptions: RecordOptions = {
+    hasHistory: true,
+    isAtomic: false,
+    allocate: transientRecords(),
+  };
+
+  /** `user` runs the commands, and must be an administrator if authentication is enabled. The cluster's clock must be set. */
+  constructor(parts: Parts, user: string) {
+    const { keys, history, settings, liveImport } = parts;
+    assert(
+      keys.count === 0 && keys.clock.epochMs !== null,
+      'a load begins in an empty state that has a clock',
+    );
+    this.#parts = parts;
+    this.#user = user;
+    this.#earlierSettings = Object.fromEntries(
+      LOAD_SETTINGS.map((name) => [name, settings.chosen[name] ?? null]),
+    );
+    settings.change(Object.fromEntries(LOAD_SETTINGS.map((name) => [name, SETTINGS[name].max])));
+    history.isPaused = true;
+    keys.turnOnRedis();
+    liveImport.beginLoad(TOKEN, databaseNumbers(settings.values.redisDatabases), history.stampMs);
+  }
+
+  /** Stores a key that has a single part. Returns false for a stream and for a hash with expiring fields, which need commands. */
+  put(part: KeyPart): boolean {
+    const { type, rows } = part;
+    if (type === 'string') this.#store(part, new Writer().chars(rows[0]?.[0] as string).written(), undefined);
+    else if (type === 'stream' || (type === 'hash' && rows.some(({ length }) => length > 2))) return false;
+    else {
+      const { pages } = this.#parts.redis;
+      this.#work.begin(UNLIMITED, []);
+      const collection = new Collection(type, pages, this.#work);
+      fill(collection, rows);
+      this.#store(part, collection.encode(), type);
+      collection.writePages();
+      this.#work.workingSet.end();
+      if (collection.id !== 0) pages.endBatch();
+    }
+    return true;
+  }
+
+  /** Runs commands as one block. With `isWrite`, they are allowed to change keys, and an error aborts them all. See `RedisExecutor.run`. */
+  run(database: number, commands: Commands, isWrite: boolean): OpResult {
+    const { txn, redisExecutor, history, access, release } = this.#parts;
+    const request: RedisRequest = {
+      ...{ database, resp: 2, watched: [], origin: { ...NO_ORIGIN, user: this.#user } },
+      commands: isWrite ? [[IMPORT.apply, TOKEN], ...commands] : commands,
+    };
+    const batch: BatchCommand = {
+      ...{ command: 'batch', session: 0, number: 0, lowest: 0, atomic: false },
+      ops: [{ op: 'redis', request }],
+      access: { user: 0, version: access.version },
+    };
+    txn.renewBudgets();
+    redisExecutor.beginEntry(0);
+    txn.open(batch, history.stampMs, release());
+    txn.replySpace = null;
+    return runBatch(txn, batch, null, null)[0] as OpResult;
+  }
+
+  /** Removes one batch of deleted or expired data. Returns false if there is none. */
+  removeGarbage(): boolean {
+    const { removal, redis, history, options } = this.#parts;
+    redis.observer?.applied();
+    if (removal.nextMs === null && removal.nextPurgeMs === null && redis.nextMs === null) return false;
+    // The pauses between batches are for clients.
+    removal.load({ ...removal.state, purgeDueMs: 0, removalDueMs: 0 });
+    removal.run(history.stampMs, options, Infinity);
+    redis.pages.removeDiscarded();
+    return true;
+  }
+
+  /**
+   * Moves the keys of each database to its target. `targets` must be a permutation of the databases that have keys. It yields between
+   * batches, and no garbage may be left when it starts.
+   */
+  *renumber(targets: ReadonlyMap<number, number>): Generator<undefined, void> {
+    const { keys } = this.#parts;
+    const lastVersion = keys.version;
+    for (const prefix of Array.from(targets.keys(), databasePrefix))
+      for (let { start, end } = rangeOf(prefix), isDone = false; !isDone; yield) {
+        const names: string[] = [];
+        let left = MOVED_PER_STEP;
+        for (const [key, record] of keys.storedIn({ start, end })) {
+          start = `${key}\0`;
+          if (recordVersion(record) <= lastVersion) names.push(key.slice(prefix.length));
+          if (--left === 0) break;
+        }
+        isDone = left > 0;
+        for (const name of names) this.#move(name, targets);
+      }
+  }
+
+  /** Lets keys expire. Call `removeGarbage` afterwards. */
+  releaseExpiry(): void {
+    const { txn, liveImport, history } = this.#parts;
+    txn.renewBudgets();
+    liveImport.endLoad(history.stampMs);
+  }
+
+  /** Starts the history at the loaded keys. */
+  end(): void {
+    const { keys, history, settings, redis } = this.#parts;
+    settings.change(this.#earlierSettings);
+    if (redis.flushes.value !== null) redis.flushes.value = [];
+    Object.assign(redis.keyStatistics, { hits: 0, misses: 0, expired: 0, expiredFields: 0 });
+    history.isPaused = false;
+    if (keys.version === 0) return;
+    keys.beginHistory();
+    // The history has the state after each of its changes, so without this one, the first write of a client could not be undone.
+    keys.beginTransaction(1);
+    keys.announce(null);
+  }
+
+  #store({ database, name, expiresAtMs }: KeyPart, value: Uint8Array, type: StoredType | undefined): void {
+    const { keys } = this.#parts;
+    const key = databasePrefix(database) + name;
+    const old = keys.stored(key);
+    const view = {
+      version: keys.version + 1,
+      flags: 0,
+      lease: 0,
+      // The clock of imported keys stands at 1970, and a time before the cluster's start would make them expire.
+      expiresAtMs: expiresAtMs === null ? 0 : Math.max(expiresAtMs, keys.clock.epochMs as number),
+      timeBase: expiresAtMs === null ? timeBase.log : timeBase.imported,
+      value,
+      type,
+    };
+    keys.put(key, old, encodeRecord(view, old, this.#recordOptions));
+  }
+
+  /** Moves the keys with this name in all databases at once, because each can take the place of another. */
+  #move(name: string, targets: ReadonlyMap<number, number>): void {
+    const { keys, redis } = this.#parts;
+    const moved: (readonly [key: string, record: Uint8Array])[] = [];
+    for (const [source, target] of targets) {
+      const record = keys.stored(databasePrefix(source) + name);
+      if (record === undefined) continue;
+      moved.push([databasePrefix(target) + name, changeRecord(record, {})]);
+      redis.movedIds.add(collectionId(record));
+      keys.delete(databasePrefix(source) + name, record);
+    }
+    redis.movedIds.clear();
+    for (const [key, record] of moved)
+      keys.put(key, undefined, changeRecord(record, { version: keys.version + 1 }));
+  }
+}
+
+function fill(collection: Collection, rows: readonly Row[]): void {
+  if (collection.type === 'list')
+    collection.trees[0].append(
+      rows.map(() => ''),
+      rows.map((row) => row[0] as string),
+    );
+  else if (collection.type === 'zset') {
+    const set = new SortedSet(collection);
+    for (const row of rows) set.set(row[0] as string, scoreOf(row[1] as string));
+  } else {
+    const dictionary = new Dictionary(collection);
+    for (const row of rows) dictionary.set(row[0] as string, row[1] ?? '');
+  }
+}
