@@ -7,10 +7,17 @@
 import { hashText } from '../../api/redis/encoding.ts';
 import type { Quotas } from './quotas.ts';
 
-const SLOTS_MIN = 1 << 12;
+/** The table consists of chunks, which get their memory at their first write. Filling or copying all of it would be a long pause. */
+const CHUNK_BITS = 12;
+const CHUNK_SLOTS = 1 << CHUNK_BITS;
 /** The remaining 8 bits of a hash distinguish the keys of a bucket. */
 const SLOTS_CEILING = 1 << 24;
-const SLOT_BYTES = 6;
+/**
+ * A slot has three words of 16 bits. The tag is the highest byte of the key's hash, and then the number of uses, which is 0 in an empty
+ * slot. The others have the low 32 bits of the version at the last use.
+ */
+const SLOT = { tag: 0, low: 1, high: 2, words: 3 } as const;
+const SLOT_BYTES = 2 * SLOT.words;
 const BUCKET_SLOTS = 4;
 const SLOTS_PER_KEY = 2;
 const USES_MAX = 0xff;
@@ -30,10 +37,10 @@ export class KeyUses {
   readonly #quotas: Quotas;
   readonly #version: () => number;
   readonly #slotsMax: number;
-  /** The low 32 bits of the version at the last use. */
-  #stamps = new Uint32Array(0);
-  /** The highest byte of the key's hash, and then the number of uses, which is 0 in an empty slot. */
-  #tags = new Uint16Array(0);
+  /** Empty until the first use. */
+  #chunks: Uint16Array[] = [];
+  /** For each chunk, 1 if it has been copied since the table last grew. Otherwise it can be in the table more than once. */
+  #isOwn = new Uint8Array(0);
   #untilResize = 0;
   readonly #unsent = new Set<number>();
 
@@ -44,7 +51,7 @@ export class KeyUses {
   }
 
   get bytes(): number {
-    return this.#tags.length * SLOT_BYTES;
+    return this.#chunks.length * CHUNK_SLOTS * SLOT_BYTES;
   }
 
   /** Records a use of an existing key. `isLocal` means that the other servers do not see it in the log. */
@@ -69,53 +76,68 @@ export class KeyUses {
   /** `version` is that of the key's record. */
   of(key: string, version: number): KeyUse {
     const hash = hashText(key);
-    const slot = this.#slotFor(hash);
-    const count = this.#countIn(slot, hash);
+    const chunk = this.#chunks[this.#chunkIndexOf(hash)] ?? NO_USES;
+    const slot = this.#slotFor(chunk, hash);
+    const count = countIn(chunk, slot, hash);
     return {
-      age: Math.min(count === 0 ? Infinity : this.#ageOf(slot), this.#version() - version),
+      age: Math.min(count === 0 ? Infinity : this.#ageOf(chunk, slot), this.#version() - version),
       count: count + 1,
     };
   }
 
-  /** The slot that has this hash, or else the one to replace. */
-  #slotFor(hash: number): number {
-    const first = hash & (this.#tags.length - BUCKET_SLOTS);
+  #chunkIndexOf(hash: number): number {
+    return (hash >>> CHUNK_BITS) & (this.#chunks.length - 1);
+  }
+
+  /** The offset of the slot that has this hash, or else of the one to replace. */
+  #slotFor(chunk: Uint16Array, hash: number): number {
+    const first = SLOT.words * (hash & (CHUNK_SLOTS - BUCKET_SLOTS));
     let oldest = first;
-    for (let slot = first; slot < first + BUCKET_SLOTS; slot++) {
-      if (this.#countIn(slot, hash) > 0) return slot;
-      if (this.#ageOf(slot) > this.#ageOf(oldest)) oldest = slot;
+    for (let slot = first; slot < first + SLOT.words * BUCKET_SLOTS; slot += SLOT.words) {
+      if (countIn(chunk, slot, hash) > 0) return slot;
+      if (this.#ageOf(chunk, slot) > this.#ageOf(chunk, oldest)) oldest = slot;
     }
     return oldest;
   }
 
-  #ageOf(slot: number): number {
-    return this.#tags[slot] === 0 ? Infinity : (this.#version() - (this.#stamps[slot] ?? 0)) >>> 0;
-  }
-
-  #countIn(slot: number, hash: number): number {
-    const tag = this.#tags[slot] ?? 0;
-    return tag >>> 8 === hash >>> 24 ? tag & USES_MAX : 0;
+  #ageOf(chunk: Uint16Array, slot: number): number {
+    if (chunk[slot + SLOT.tag] === 0) return Infinity;
+    const stamp = (chunk[slot + SLOT.low] ?? 0) + 2 ** 16 * (chunk[slot + SLOT.high] ?? 0);
+    return (this.#version() - stamp) >>> 0;
   }
 
   #stamp(hash: number): void {
     if (this.#untilResize-- === 0) this.#resize();
-    const slot = this.#slotFor(hash);
-    this.#tags[slot] = ((hash >>> 24) << 8) | Math.min(this.#countIn(slot, hash) + 1, USES_MAX);
-    this.#stamps[slot] = this.#version();
+    const index = this.#chunkIndexOf(hash);
+    let chunk = this.#chunks[index] as Uint16Array;
+    if (this.#isOwn[index] === 0) {
+      chunk = this.#chunks[index] = chunk.slice();
+      this.#isOwn[index] = 1;
+    }
+    const slot = this.#slotFor(chunk, hash);
+    const version = this.#version();
+    chunk[slot + SLOT.tag] = ((hash >>> 24) << 8) | Math.min(countIn(chunk, slot, hash) + 1, USES_MAX);
+    chunk[slot + SLOT.low] = version;
+    chunk[slot + SLOT.high] = version >>> 16;
   }
 
   /** A larger table repeats the old one, because each key's new bucket has the same low bits. */
   #resize(): void {
     this.#untilResize = RESIZE_INTERVAL;
     const keys = this.#quotas.evicting.reduce((sum, { eviction }) => sum + eviction.evictable.keys, 0);
-    let slots = Math.max(this.#tags.length, SLOTS_MIN);
+    const old = this.#chunks;
+    let slots = CHUNK_SLOTS * Math.max(old.length, 1);
     while (slots < SLOTS_PER_KEY * keys && 2 * slots <= this.#slotsMax) slots *= 2;
-    if (slots === this.#tags.length) return;
-    const [stamps, tags] = [new Uint32Array(slots), new Uint16Array(slots)];
-    for (let at = 0; at < slots; at += this.#tags.length || slots) {
-      stamps.set(this.#stamps, at);
-      tags.set(this.#tags, at);
-    }
-    [this.#stamps, this.#tags] = [stamps, tags];
+    const length = slots / CHUNK_SLOTS;
+    if (length === old.length) return;
+    this.#chunks = Array.from({ length }, (_, index) => old[index % old.length] ?? NO_USES);
+    this.#isOwn = new Uint8Array(length);
   }
+}
+
+const NO_USES = /* @__PURE__ */ new Uint16Array(CHUNK_SLOTS * SLOT.words);
+
+function countIn(chunk: Uint16Array, slot: number, hash: number): number {
+  const tag = chunk[slot + SLOT.tag] ?? 0;
+  return tag >>> 8 === hash >>> 24 ? tag & USES_MAX : 0;
 }
