@@ -21,6 +21,8 @@ const CONNECTIONS = 4;
 const KEYS_PER_REQUEST = 100;
 const VALUE = 'v'.repeat(32);
 const TTL_SECONDS = 30 * 86_400;
+const KILLS = 3;
+const WRITES_BETWEEN_KILLS = 60_000;
 const PING_EVERY_MS = 5;
 const IDLE = { ms: 3_000, processorMsMax: 300 };
 
@@ -55,8 +57,9 @@ async function start(directory, maxmemory = 0) {
   const child = spawn('sh', [join(options.checkout, 'bin', 'kvraft.js'), 'redis-server', ...args], {
     env: { ...process.env, PATH: dirname(resolve(options.node)) + delimiter + process.env.PATH },
   });
-  process.on('exit', () => child.kill('SIGKILL'));
-  const exit = once(child, 'close');
+  const kill = () => child.kill('SIGKILL');
+  process.on('exit', kill);
+  const exit = once(child, 'close').finally(() => process.off('exit', kill));
   let log = '';
   await new Promise((ready, fail) => {
     for (const stream of [child.stdout, child.stderr])
@@ -69,7 +72,8 @@ async function start(directory, maxmemory = 0) {
   const stop = async (signal) => {
     client.disconnect();
     child.kill(signal);
-    await exit;
+    const [code] = await exit;
+    if (signal === 'SIGTERM' && code !== 0) console.error(`the server exited with code ${code} at SIGTERM`);
   };
   return { pid, client, stop, startMs: performance.now() - startMs, startProcessorMs: processorMsOf(pid) };
 }
@@ -145,11 +149,20 @@ async function measure(directory, keyCount) {
   // With a limit, `used_memory` is the size that the limit counts.
   let server = await start(directory, Number.MAX_SAFE_INTEGER);
   const maxmemory = await infoField(server.client, 'used_memory');
-  record('overwrite', await write(server, writes, () => Math.floor(Math.random() * keyCount)));
-  await server.stop('SIGKILL');
+  const anyKey = () => Math.floor(Math.random() * keyCount);
+  record('overwrite', await write(server, writes, anyKey));
 
-  server = await start(directory, maxmemory);
-  recordStart('start after SIGKILL', server);
+  // The time depends on how long ago the last checkpoint began.
+  const starts = [];
+  for (let kill = 0; kill < KILLS; kill++) {
+    if (kill > 0) await write(server, WRITES_BETWEEN_KILLS, anyKey);
+    await server.stop('SIGKILL');
+    starts.push((server = await start(directory, maxmemory)));
+  }
+  starts.sort((a, b) => a.startMs - b.startMs);
+  recordStart('fastest start after SIGKILL', starts[0]);
+  recordStart('slowest start after SIGKILL', starts.at(-1));
+
   record('evicting write', await write(server, writes, (number) => keyCount + number));
   record('evicting write', { 'evicted keys': await infoField(server.client, 'evicted_keys') });
   const stopMs = performance.now();
