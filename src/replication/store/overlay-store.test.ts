@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AssertionError } from '../../base/assert.ts';
 import { diskFull } from '#test/support/replication/store/fake-backend.js';
+import { largeCase } from '#test/support/full.js';
 import { makeStore } from '#test/support/replication/store/overlay-store.js';
 import { at, bytes, contents, snapshotOf, text } from '#test/support/replication/store/store.js';
 
@@ -461,4 +462,15 @@ test('the applied state can be held on a full disk, and later writes and checkpo
     entries.map(([key, value]) => `${key} ${text(value)}`),
     ['ka disk', 'kb frozen', 'kc active', 'ke saved'],
   );
+});
+
+test('many small entries start a checkpoint, and those that follow count as its lag', largeCase, () => {
+  const { store, fill } = makeStore(Infinity);
+  store.setLogDurable(3);
+  const lags = [1, 2, 3].map((index) => {
+    fill(100_000 * (index - 1), 100_000 * index);
+    store.advance(at(index));
+    return store.checkpointLag;
+  });
+  assert.deepEqual(lags, [0, 0, 0.25]);
 });

@@ -40,6 +40,13 @@ import { ScanDelay } from './scan-delay.ts';
 const MIB = 1024 * 1024;
 const CHECKPOINT_INTERVAL_MS = 60_000;
 /**
+ * A generation is also full at this many entries. The time to replay it after a crash, to sort it and to collect its garbage depends on
+ * their number, and its size limit would allow half a million small ones.
+ */
+const CHECKPOINT_ENTRIES = 200_000;
+/** A checkpoint of a large state writes a page for each entry, so more than that can arrive while it runs. */
+const REPLAYED_ENTRIES_MAX = 2 * CHECKPOINT_ENTRIES;
+/**
  * In-memory state is saved in chunks of this size or this share of a checkpoint, with a pause after each.
  * Chunks grow to twice what was written during the pause, so that saving always finishes.
  */
@@ -165,8 +172,8 @@ export class OverlayStore implements Store {
     return this.#active.bytes + (this.#checkpoint?.generation.bytes ?? 0) + waitingBytes;
   }
 
-  get isCheckpointing(): boolean {
-    return this.#checkpoint?.isInFlight === true;
+  get checkpointLag(): number {
+    return this.#checkpoint?.isInFlight === true ? this.#active.entries.size / REPLAYED_ENTRIES_MAX : 0;
   }
 
   get isClosing(): boolean {
@@ -462,7 +469,9 @@ export class OverlayStore implements Store {
   }
 
   #freezeWhenFull(): void {
-    if (this.#active.bytes >= this.#checkpointShare * this.#checkpointBytes) this.#freezeSoon();
+    const { bytes, entries } = this.#active;
+    const share = Math.max(bytes / this.#checkpointBytes, entries.size / CHECKPOINT_ENTRIES);
+    if (share >= this.#checkpointShare) this.#freezeSoon();
   }
 
   #freezeSoon(): void {
@@ -610,7 +619,7 @@ export class OverlayStore implements Store {
       }
     }
     this.#checkpoint?.finish();
-    if (!this.isCheckpointing) this.#closeBackend();
+    if (this.#checkpoint?.isInFlight !== true) this.#closeBackend();
   }
 
   #closeBackend(): void {

@@ -216,8 +216,11 @@ export interface Store extends StateStorage {
   readonly installedIndex: number;
   /** Applied bytes that are so far durable only in the log. */
   readonly dirtyBytes: number;
-  /** True while a checkpoint is being written, and waits neither for the log nor for disk space. */
-  readonly isCheckpointing: boolean;
+  /**
+   * The entries that have been written during the running checkpoint, as a share of the most that a restart should have to replay. It is
+   * 0 if no checkpoint is running.
+   */
+  readonly checkpointLag: number;
   /** How long the disk took to commit each checkpoint. */
   readonly commitDurations: Durations;
   /** True once `close` has been called. */

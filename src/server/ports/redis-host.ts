@@ -8,6 +8,8 @@ import type { RdbFormat, StateDump } from '../service/kv-service.ts';
 import type { Service } from '../service/service.ts';
 
 const POLL_MS = 10;
+/** A start replays this much in under a second. */
+const NEGLIGIBLE_LAG = 1 / 20;
 
 export interface DiskFacts {
   /** Infinity if it is unknown. */
@@ -28,7 +30,7 @@ export interface RedisHost {
   /** Answers the commands that have arrived, closes all Redis connections but this one, and refuses new ones until `admitClients`. */
   drainClients(exceptId?: number): Promise<void>;
   admitClients(): void;
-  /** Waits for the checkpoint in progress, if there is one. */
+  /** Waits for the checkpoint in progress, if many writes have followed it. */
   finishCheckpoint(): Promise<unknown>;
 }
 
@@ -59,8 +61,5 @@ export const redisHost = ({ service, store, replica, clock }: HostParts): RedisH
   drainClients: (exceptId) =>
     new Promise((resolve) => service.redis.clients.drain(exceptId, clock, stoppingMsMax, resolve)),
   admitClients: () => void (service.redis.clients.isDraining = false),
-  finishCheckpoint() {
-    const { index } = store.durablePosition;
-    return poll(() => !store.isCheckpointing || store.durablePosition.index > index, { delayMs: POLL_MS });
-  },
+  finishCheckpoint: () => poll(() => store.checkpointLag < NEGLIGIBLE_LAG, { delayMs: POLL_MS }),
 });
