@@ -153,6 +153,10 @@ export abstract class CoreNode<M = unknown> {
       readonly leaseNowMs?: number | undefined;
     },
   ): boolean;
+  /** Whether `commitIndex` is a valid read index right now, without `readIndex`. */
+  confirmsAlone(_leaseNowMs?: number): boolean {
+    return false;
+  }
   /** Reports that the leader's process is known to have exited. */
   abstract forgetLeader(): void;
 

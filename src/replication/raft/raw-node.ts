@@ -6,7 +6,7 @@ import { countVote, hearsLeader, preCampaign } from './election.ts';
 import { Raft } from './raft.ts';
 import type { Ready } from './ready.ts';
 import { isVoteDurable } from './step-follower.ts';
-import { isIdle, startReadRound, takeRead } from './step-leader.ts';
+import { confirmsAlone, isIdle, startReadRound, takeRead } from './step-leader.ts';
 import { step, tick } from './step.ts';
 import { NO_MEMBER, type ConfChange, type ConfState, type MemberId, type Message } from './types.ts';
 
@@ -193,6 +193,10 @@ export class RawNode extends CoreNode<Message> {
     raft.askedReads.add(context);
     raft.send({ type: 'ReadIndex', to: raft.leaderId, context });
     return true;
+  }
+
+  override confirmsAlone(leaseNowMs?: number): boolean {
+    return confirmsAlone(this.#raft, leaseNowMs);
   }
 
   /** Transfers leadership to a voter (thesis §3.10). Proposals are rejected until the transfer ends. */

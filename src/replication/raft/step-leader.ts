@@ -35,6 +35,8 @@ function handleAppendEntriesResponse(
   }
 }
 
+const RENEWED_BELOW_MS = READ_LEASE_MS / 2;
+
 /** A read that no client waits for. Its round renews the lease. */
 const RENEWAL = { context: 0, from: NO_MEMBER, minIndex: 0, stampMs: 0, index: 0 } as const;
 
@@ -54,8 +56,19 @@ export function takeRead(raft: Raft, read: PendingRead, nowMs?: number): boolean
   const leftMs = nowMs === undefined || !isCommitted ? 0 : lease.leftMs(nowMs, conf);
   if (leftMs <= 0) return readOnly.add(read, commitIsKnown, commitIndex);
   answerRead(raft, { ...read, index: commitIndex });
-  if (leftMs < READ_LEASE_MS / 2 && readOnly.count === 0) readOnly.add({ ...RENEWAL }, true, commitIndex);
+  if (leftMs < RENEWED_BELOW_MS && readOnly.count === 0) readOnly.add({ ...RENEWAL }, true, commitIndex);
   return true;
+}
+
+/**
+ * Whether the commit index is a valid read index without any message: on a sole voter, or under a lease at the time `nowMs`. A lease that
+ * is due for renewal does not count, because only `takeRead` renews it.
+ */
+export function confirmsAlone(raft: Raft, nowMs?: number): boolean {
+  const { conf, id, lease, readOnly } = raft;
+  if (raft.role !== 'leader' || !raft.commitIsKnown) return false;
+  if (jointVoteResult(conf, (voter) => voter === id) === 'won') return true;
+  return nowMs !== undefined && lease.leftMs(nowMs, conf) > (readOnly.count === 0 ? RENEWED_BELOW_MS : 0);
 }
 
 /**

@@ -447,6 +447,14 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#components.requests.readBarrier(deadlineMs, done, refusal, sender);
   }
 
+  /**
+   * If the local state is known to be current, and a read would gain nothing from a batch, returns the log time at which the caller
+   * can read it now. Otherwise returns null, and the caller needs a `readBarrier`.
+   */
+  readAtOnce(sender: Sender): number | null {
+    return this.#isHalted || this.damage.isQuarantined ? null : this.#components.requests.readAtOnce(sender);
+  }
+
   /** Runs work that can take long. The server keeps sending heartbeats as long as it uses the store: see `ApplyHeartbeats.during`. */
   runLong<T>(work: () => T, isLarge = false): T {
     return this.#components.longWork.heartbeats.during(work, isLarge);

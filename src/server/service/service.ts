@@ -45,6 +45,7 @@ export interface ServiceSetup
     ProposerParts['replica'] &
     BackupParts['replica'] &
     ClockSource & {
+      readAtOnce?(sender: Principal): number | null;
       readonly leaderContact: LeaderView;
       readonly damage?: { readonly refusal: KvraftError | null };
       readonly traces?: Pick<Traces, 'subjects' | 'ran'>;
@@ -236,6 +237,13 @@ export class Service {
       principal.guard.run(done, new ReadView(this.#source, principal, outcome.stampMs));
     };
     this.readBarrier(deadlineMs, answer, principal);
+  }
+
+  /** Returns the view that `read` would give, if that needs no waiting (`Replica.readAtOnce`). Otherwise the caller must call `read`. */
+  readAtOnce(principal: Principal): ReadView | null {
+    if (this.#machine.prefetch?.isActive === true || this.#machine.isHalfRestored) return null;
+    const stampMs = this.#replica.readAtOnce?.(principal) ?? null;
+    return stampMs === null ? null : new ReadView(this.#source, principal, stampMs);
   }
 
   /** The barrier follows the wait, so a view is as fresh as without prefetching. */

@@ -185,3 +185,17 @@ for (const stage of ['queued', 'asked', 'confirmed'] as const) {
     assert.equal(reads.count, 0);
   });
 }
+
+test('a read arrives alone unless another client has just read, or reads are waiting', () => {
+  const { reads, add } = setUp();
+  const [first, second] = [
+    { clientName: '', user: '' },
+    { clientName: '', user: '' },
+  ];
+  assert.ok(reads.arrivesAlone(first, 0));
+  assert.ok(reads.arrivesAlone(first, 0.01), 'one client cannot share a batch with itself');
+  assert.ok(!reads.arrivesAlone(second, 0.02));
+  assert.ok(reads.arrivesAlone(first, 1));
+  add('a');
+  assert.ok(!reads.arrivesAlone(first, 2));
+});

@@ -14,6 +14,12 @@ import type { AnsweredReads, Traces } from '../traces/traces.ts';
  */
 const TURN_MS_MAX = 5;
 
+/**
+ * Reads of different clients that arrive within this time have probably waited in their sockets together. It is faster to build all
+ * their replies before the first is written, because a write evicts the server's code from the processor's caches.
+ */
+const CROWDED_MS = 0.1;
+
 interface Waiting {
   /** When the read was added. All times here are on the monotonic clock. */
   readonly sinceMs: number;
@@ -54,6 +60,9 @@ export class Reads {
   /** The number of unanswered reads. */
   count = 0;
   #failed = 0;
+  /** The last call of `arrivesAlone`. */
+  #lastSender: Sender | null = null;
+  #lastArrivalMs = -Infinity;
   /** The latencies of the answered reads. */
   readonly durations: Durations = new Durations();
 
@@ -88,6 +97,14 @@ export class Reads {
    */
   askInMs(nowMs: number): number {
     return this.hasUnasked ? this.#pace.waitMs(this.isInFlight, nowMs) : Infinity;
+  }
+
+  /** Notes the arrival of a read, and returns true if a batch would probably contain no other. */
+  arrivesAlone(sender: Sender, nowMs: number): boolean {
+    const isAlone = sender === this.#lastSender || nowMs - this.#lastArrivalMs >= CROWDED_MS;
+    this.#lastSender = sender;
+    this.#lastArrivalMs = nowMs;
+    return isAlone && this.count === 0;
   }
 
   add(

@@ -54,7 +54,7 @@ export interface Measures {
 interface RequestParts<Result> extends DeadlineParts {
   readonly node: DeadlineParts['node'] &
     ProposalNode &
-    Pick<CoreNode, 'readIndex' | 'commitIndex' | 'appliedIndex'>;
+    Pick<CoreNode, 'readIndex' | 'confirmsAlone' | 'commitIndex' | 'appliedIndex'>;
   readonly machine: StateMachine<Result>;
   readonly transport: Transport;
   readonly wal: Pick<Wal, 'segmentBytes'>;
@@ -169,6 +169,24 @@ export class Requests<Result> implements ProposalObserver<Result> {
     if (refused !== null) return this.#parts.clock.defer(() => done({ ok: false, error: refused }));
     this.#reads.add(deadlineMs, done, refusal, sender);
     this.#batches.readWaits();
+  }
+
+  /** See `Replica.readAtOnce`. These are the conditions under which `readIndex` would confirm the applied index without a message. */
+  readAtOnce(sender: Sender): number | null {
+    const { node, store, clock } = this.#parts;
+    const nowMs = clock.monotonicMs();
+    if (!this.#reads.arrivesAlone(sender, nowMs) || this.#refusal !== null) return null;
+    const { index, stampMs } = store.position;
+    const isCurrent =
+      node.confirmsAlone(this.#hasLeases ? nowMs : undefined) &&
+      index >= Math.max(node.commitIndex, this.clockKeeper.downtimeIndex) &&
+      !this.clockKeeper.isHolding;
+    if (!isCurrent) return null;
+    // The time of the read is taken first, so that nothing is due at that time either.
+    const logTimeMs = this.#hooks.logTime.nowMs();
+    if (this.#deadlines.dueInMs === 0) return null;
+    this.#reads.durations.add(0);
+    return Math.max(logTimeMs, stampMs);
   }
 
   /**
@@ -298,15 +316,14 @@ export class Requests<Result> implements ProposalObserver<Result> {
 
   /** Asks the core for the index that the reads of `from` must include. Returns false if there is no leader to ask. */
   readIndex(context: number, from: MemberId): boolean {
-    const { node, clock, options } = this.#parts;
+    const { node, clock } = this.#parts;
     if (this.clockKeeper.isHolding) {
       if (this.#heldReads.length < HELD_READS_MAX) this.#heldReads.push([context, from]);
       return true;
     }
     const minIndex = Math.max(this.#deadlines.take(), this.clockKeeper.downtimeIndex);
     if (from !== node.id) this.#router.awaits(from, Math.max(minIndex, node.commitIndex));
-    const hasLeases = options.leaseReads === true && supports(this.#hooks.release(), 'leaseReads');
-    const leaseNowMs = hasLeases ? clock.monotonicMs() : undefined;
+    const leaseNowMs = this.#hasLeases ? clock.monotonicMs() : undefined;
     return node.readIndex(context, { from, minIndex, stampMs: this.#hooks.logTime.nowMs(), leaseNowMs });
   }
 
@@ -327,6 +344,10 @@ export class Requests<Result> implements ProposalObserver<Result> {
     this.#stopped = true;
     this.#batches.stop();
     this.refuse(stoppedError());
+  }
+
+  get #hasLeases(): boolean {
+    return this.#parts.options.leaseReads === true && supports(this.#hooks.release(), 'leaseReads');
   }
 
   get #refuses(): KvraftError | null {

@@ -56,8 +56,11 @@ export class DataCommands implements Submitter {
     return this.#blocked?.isRetrying === false;
   }
 
-  /** Submits the remaining data commands of the group. Blocked clients go before a blocking command or a read of their keys. */
-  submit(): void {
+  /**
+   * Submits the remaining data commands of the group. Blocked clients go before a blocking command or a read of their keys. With
+   * `mayAnswer`, reads can be answered before this returns.
+   */
+  submit(mayAnswer = false): void {
     const { setup, tracker } = this.#client;
     const { waiters, subscriptions, tracking } = setup.service.redis;
     const pipeline = this.#pipeline;
@@ -86,9 +89,12 @@ export class DataCommands implements Submitter {
       isHeld ||= subscriptions.wouldOvertake(step.request);
     }
     if (ops.length === 0) return this.#driver.end();
+    this.#submittedAt = setup.service.store.version;
+    const isImmediate = mayAnswer && !writes && pipeline.lastRequest?.mayBlock !== true;
+    const view = isImmediate ? setup.service.readAtOnce(this.#client.principal) : null;
+    if (view !== null) return this.#read(view);
     const { deadlineMs } = this.#client;
     pipeline.isBusy = true;
-    this.#submittedAt = setup.service.store.version;
     if (!writes) this.#awaitBarrier(deadlineMs);
     else if (isHeld)
       subscriptions.holdWrite(deadlineMs, (failure) =>
@@ -212,7 +218,7 @@ export class DataCommands implements Submitter {
       else if (answer instanceof KvraftError) this.#fail(answer);
       else this.#finishRead(step, answer);
       if (pipeline.length === 0 || pipeline.isBusy || !pipeline.hasCapacity(Infinity)) break;
-      if (clock.monotonicMs() >= endMs) return pipeline.yield(() => this.#read(outcome));
+      if (pipeline.answeredMs >= endMs) return pipeline.yield(() => this.#read(outcome));
     }
     this.#driver.run(true);
   }

@@ -46,6 +46,8 @@ export class Pipeline {
   hasInputEnded = false;
   /** When the steps were planned, or the blocked one was last woken. */
   startMs = 0;
+  /** When the last step was answered. */
+  answeredMs = 0;
   readonly #client: RedisClient;
   readonly #flow: FlowControl;
   readonly #output: Output;
@@ -273,10 +275,8 @@ export class Pipeline {
     const step = this.#steps[this.#next];
     const command = this.#commands[this.#next++] ?? null;
     if (this.#hasEnded) return;
-    if (
-      reply !== null &&
-      service.redis.statistics.countReply(command, reply, clock.monotonicMs() - this.startMs)
-    )
+    this.answeredMs = clock.monotonicMs();
+    if (reply !== null && service.redis.statistics.countReply(command, reply, this.answeredMs - this.startMs))
       logIfDenied(client, step instanceof DataRequest ? step.request : null, asText(reply));
     client.tracker?.deliver();
     if (reply !== null && (client.mutedCommands === 0 || isPushed)) this.#output.addReply(reply);

@@ -10,6 +10,7 @@ const STABLE = { electionTimeoutMs: 3_000 };
 
 /** Holds the next call of a method of the service. Resolves, once it was called, with a function that lets the call continue. */
 function holdNext(t: TestContext, method: 'read' | 'write'): Promise<() => void> {
+  if (method === 'read') t.mock.method(Service.prototype, 'readAtOnce', () => null);
   return new Promise((resolve) => {
     const { mock } = t.mock.method(Service.prototype, method, function (this: Service, ...args: unknown[]) {
       mock.restore();

@@ -256,7 +256,8 @@ export class RedisConnection implements ClientConnection, Connection, Driver {
     this.#isRunning = true;
     try {
       this.#state.tracker?.deliver();
-      if (this.#pipeline.advance()) this.#data.submit();
+      // Only the first group can be answered at once, so that a long pipeline leaves turns for the other clients.
+      for (let isFirst = true; this.#pipeline.advance(); isFirst = false) this.#data.submit(isFirst);
     } finally {
       this.#isRunning = false;
     }

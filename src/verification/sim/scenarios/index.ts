@@ -11,6 +11,7 @@ import { faultScenarios } from './fault-scenarios.ts';
 import { keyValueScenarios } from './key-value-scenarios.ts';
 import { outageScenarios } from './outage-scenarios.ts';
 import { lockScenarios } from './lock-scenarios.ts';
+import { loneReadScenarios } from './lone-read-scenarios.ts';
 import { memberScenarios } from './member-scenarios.ts';
 import { moveScenarios } from './move-scenarios.ts';
 import { partitionScenarios } from './partition-scenarios.ts';
@@ -40,6 +41,7 @@ export const scenarios: readonly Scenario[] = [
   ...redisScenarios,
   ...clockScenarios,
   ...readLeaseScenarios,
+  ...loneReadScenarios,
 ];
 
 export { runScenario, type Scenario, type ScenarioResult } from './scenario.ts';

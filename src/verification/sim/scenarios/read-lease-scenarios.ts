@@ -37,7 +37,7 @@ function supersede(stage: Stage, old: SimServer): void {
 }
 
 /** Lets a server believe that the leader has exited, as a firewall does that rejects connections. */
-function suspect(server: SimServer, leader: SimServer): void {
+export function suspect(server: SimServer, leader: SimServer): void {
   server.run(() => server.open?.replica.peers.onDisconnected(leader.serverId, true));
   server.run(() => server.open?.replica.node.forgetLeader());
 }

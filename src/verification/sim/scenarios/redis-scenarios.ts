@@ -13,7 +13,7 @@ import { SMALL_LOG, type Stage, type StageOptions } from './stage.ts';
 const options: StageOptions = { servers: 3, mixesReleases: false, redisClients: 4, thinkMsMax: 10 };
 const withSnapshots: StageOptions = { ...options, replica: SMALL_LOG, checkpointBytes: 1_000 };
 
-const CLOSED = 'closed';
+export const CLOSED = 'closed';
 const WAIT_MS_MAX = 20_000;
 
 type ConnectionStage = RespSurroundings & Pick<Stage, 'until' | 'expect'>;
@@ -57,7 +57,7 @@ export class Connection {
 }
 
 /** Runs `disturb` while random clients work, and checks their histories. `progress` waits for more of their requests. */
-function withClients(stage: Stage, disturb: (progress: (requests: number) => void) => void): void {
+export function withClients(stage: Stage, disturb: (progress: (requests: number) => void) => void): void {
   const { network, scheduler, world, servers, prng } = stage;
   const clients = new RedisClients({
     network,

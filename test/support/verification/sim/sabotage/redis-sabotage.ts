@@ -1,4 +1,8 @@
 import { createPrng } from '#dist/base/prng.js';
+import { CoreNode } from '#dist/replication/raft/core-node.js';
+import { RawNode } from '#dist/replication/raft/raw-node.js';
+import { Requests } from '#dist/replication/replica/requests/requests.js';
+import { Deadlines } from '#dist/replication/replica/time/log-time.js';
 import { Collection } from '#dist/state/redis/collection.js';
 import { Database } from '#dist/state/redis/database.js';
 import { RedisExecutor } from '#dist/state/redis/executor.js';
@@ -11,17 +15,30 @@ import { Subscriptions } from '#dist/server/service/redis/subscriptions.js';
 import { Waiters } from '#dist/server/service/redis/waiters.js';
 import { Service } from '#dist/server/service/service.js';
 import { redisWorld as world } from '../redis/world.ts';
-import { redisScenarios } from '#dist/verification/sim/scenarios/redis-scenarios.js';
+import { scenarios } from '#dist/verification/sim/scenarios/index.js';
 import type { Scenario } from '#dist/verification/sim/scenarios/scenario.js';
 import { patch, patchGetter, type Undo } from './patch.ts';
 import type { Sabotage } from './sabotage.ts';
 
-const scenario = (name: string): Scenario => redisScenarios.find((each) => each.name === name) as Scenario;
+const scenario = (name: string): Scenario => scenarios.find((each) => each.name === name) as Scenario;
 
 const skipBarrier = (): Undo =>
   patch(Service.prototype, 'read', (read) => {
     return function (this: Service, principal, deadlineMs, done, isStale) {
       read.call(this, principal, deadlineMs, done, isStale === true || principal !== this.self);
+    };
+  });
+
+/** Injects a bug only into the decision whether a read is answered at once. */
+const inLoneReads = (inject: () => Undo) => (): Undo =>
+  patch(Requests.prototype, 'readAtOnce', (readAtOnce) => {
+    return function (this: Requests<unknown>, sender) {
+      const undo = inject();
+      try {
+        return readAtOnce.call(this, sender);
+      } finally {
+        undo();
+      }
     };
   });
 
@@ -67,6 +84,29 @@ export const redisSabotages: readonly Sabotage[] = [
     seedsMax: 1,
     scenario: scenario('RedisReadsOnDeposedLeader'),
     apply: skipBarrier,
+  },
+  {
+    name: 'answer a lone read on a leader without a lease',
+    seedsMax: 1,
+    scenario: scenario('LoneReadOnDeposedLeader'),
+    apply: () =>
+      patch(RawNode.prototype, 'confirmsAlone', () => {
+        return function (this: RawNode) {
+          return this.role === 'leader';
+        };
+      }),
+  },
+  {
+    name: 'answer a lone read although a key is due to expire',
+    seedsMax: 1,
+    scenario: scenario('LoneReadAfterExpiry'),
+    apply: inLoneReads(() => patchGetter(Deadlines.prototype, 'dueInMs', () => () => Infinity)),
+  },
+  {
+    name: 'answer a lone read before the committed entries are applied',
+    seedsMax: 1,
+    scenario: scenario('LoneReadBehindCommit'),
+    apply: inLoneReads(() => patchGetter(CoreNode.prototype, 'commitIndex', () => () => 0)),
   },
   {
     name: 'answer a Redis poll as a read although its key exists behind the read barrier',
