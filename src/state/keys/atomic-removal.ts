@@ -100,6 +100,7 @@ export class AtomicRemoval {
     setback = this.#keys.clock.setback,
   ): void {
     const keys = this.#keys;
+    keys.expiry.save();
     this.expire(stampMs);
     const isBack = offsets[timeBase.wall] < keys.clock.offsets[timeBase.wall];
     if (isBack && [keys.expiry, keys.expiry.fields].some((index) => index.hasWallClockBacklog(stampMs)))

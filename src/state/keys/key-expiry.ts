@@ -1,7 +1,7 @@
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import type { ClusterClock } from '../cluster/clock.ts';
 import { namespaces } from '../format/namespaces.ts';
-import { type Due, ExpiryIndex } from '../format/expiry.ts';
+import { type Due, ExpiryIndex, POSTPONED_BYTES_MAX } from '../format/expiry.ts';
 import {
   fieldDeadlinesOf,
   hasExpiringFields,
@@ -27,6 +27,15 @@ const BASES = Object.values(timeBase);
 const FIELD_INDEXES: readonly StateKey[] = BASES.map((base) => namespaces.fieldExpiry + base);
 
 export const EXPIRY_INDEXES: readonly StateKey[] = [...EXPIRY_NAMESPACES, ...FIELD_INDEXES];
+
+/** The time bases of Redis keys. An import lists its keys by their entries, so those are never postponed. */
+const POSTPONING_BASES = [timeBase.elapsed, timeBase.wall] as const;
+/** A later entry can wait for the next checkpoint, which moves it in small steps, without coming due. */
+const POSTPONED_AHEAD_MS_MIN = 3 * 60_000;
+/** A backup, or a change of the cluster's clock, moves this many entries at once. */
+const POSTPONED_MAX = 65_536;
+/** Moving an entry takes about as long as saving this many bytes. */
+const MOVE_COST_BYTES = 128;
 
 /**
  * The entries that a record has in the `EXPIRY_INDEXES`. A key is listed among the keys for its own TTL, and for the time at which its
@@ -124,9 +133,13 @@ export class KeyExpiry extends TimeIndexes {
   readonly fields: TimeIndexes;
   readonly #redis: DatabaseObserver;
   readonly #all: ReadonlyMap<StateKey, ExpiryIndex>;
+  readonly #postponedMax: number;
+  #stampMs = 0;
 
-  constructor(storage: StateStorage, clock: ClusterClock, redis: DatabaseObserver) {
+  /** `bytesMax` limits the memory for postponed entries. */
+  constructor(storage: StateStorage, clock: ClusterClock, redis: DatabaseObserver, bytesMax: number) {
     super(storage, clock, EXPIRY_NAMESPACES);
+    this.#postponedMax = Math.min(POSTPONED_MAX, bytesMax / POSTPONED_BYTES_MAX / POSTPONING_BASES.length);
     this.fields = new TimeIndexes(storage, clock, FIELD_INDEXES);
     this.#redis = redis;
     this.#all = new Map([...this.byPrefix, ...this.fields.byPrefix]);
@@ -135,6 +148,24 @@ export class KeyExpiry extends TimeIndexes {
   /** Clears the cached entries after the storage was changed externally, or the wall clock was set back. */
   reset(): void {
     for (const index of this.#all.values()) index.reset();
+  }
+
+  /**
+   * Call this before each command. No postponed entry (`ExpiryIndex.extend`) is then due, so no result depends on which entries this
+   * server has moved. Returns true if the indexes have changed.
+   */
+  advanceTo(stampMs: number): boolean {
+    this.#stampMs = stampMs;
+    const { offsets } = this.clock;
+    return (
+      POSTPONING_BASES.some((base) => this.index(base).postponedFromMs <= stampMs + offsets[base]) &&
+      this.save()
+    );
+  }
+
+  /** Moves postponed entries, with about the work of saving `bytesMax`. Returns true if none remain. */
+  save(bytesMax = Infinity): boolean {
+    return POSTPONING_BASES.every((base) => this.index(base).settle(bytesMax / MOVE_COST_BYTES));
   }
 
   /** Makes the TTL in a new record of a Redis key count downtime, whichever protocol has set it. */
@@ -154,9 +185,19 @@ export class KeyExpiry extends TimeIndexes {
     const from = old === undefined || fromMs === 0 ? null : this.index(recordTimeBase(old));
     const to = record === undefined || toMs === 0 ? null : this.index(recordTimeBase(record));
     if (fromMs === toMs && from === to) return false;
+    if (old !== undefined && to !== null && from === to && toMs > fromMs && this.#canWait(old)) {
+      to.extend(fromMs, toMs, key, this.#postponedMax);
+      return true;
+    }
     from?.remove(fromMs, key);
     to?.add(toMs, key);
     return true;
+  }
+
+  #canWait(old: Uint8Array): boolean {
+    const base = recordTimeBase(old);
+    const aheadMs = storedExpiryMs(old) - this.#stampMs - this.clock.offsets[base];
+    return (base === timeBase.elapsed || base === timeBase.wall) && aheadMs >= POSTPONED_AHEAD_MS_MIN;
   }
 
   #replaceEntries(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): boolean {

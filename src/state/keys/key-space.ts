@@ -38,6 +38,8 @@ const RECORDS = prefixRange(namespaces.record);
 const PULSE_RECORDS = 256;
 /** The table of key uses can take this share of the memory for a request. */
 const USES_SHARE = 1 / 8;
+/** The same for the postponed entries of the expiry indexes. */
+const POSTPONED_SHARE = 1 / 4;
 /** The same for the records that pins keep. A pin that needs more continues from the history. */
 const PINNED_SHARE = 1 / 4;
 
@@ -159,7 +161,7 @@ export class KeySpace {
       version === this.#version && this.#skipsHidden ? this.#hidden : null,
     );
     this.clock = clock;
-    this.expiry = new KeyExpiry(storage, clock, redis);
+    this.expiry = new KeyExpiry(storage, clock, redis, POSTPONED_SHARE * requestBytes);
     this.tombstones = new RangeTombstones(storage, hash, history);
     this.uses = new KeyUses(quotas, () => this.#version, USES_SHARE * requestBytes);
   }
@@ -238,7 +240,10 @@ export class KeySpace {
    * See `StateStorage.get` for `forUpdate`.
    */
   stored(key: string, forUpdate = false): Uint8Array | undefined {
-    return this.#records.lazyGet(this.#recordKey(key), forUpdate);
+    // Most lookups are for a new key, and finding that out by a comparison would flatten its string.
+    this.#lastKey = key;
+    this.#lastRecordKey = recordKey(key);
+    return this.#records.lazyGet(this.#lastRecordKey, forUpdate);
   }
 
   /** Returns the key's record even if it has expired, but not if it was flushed or deleted. */

@@ -152,6 +152,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     assert(stampMs >= this.#stampMs, 'timestamps never decrease along the log');
     this.#stampMs = stampMs;
     this.#parts.history.stampMs = stampMs;
+    if (this.#parts.keys.expiry.advanceTo(stampMs)) this.#parts.keys.hasNewDeadlines = true;
     if (beginsEntry) {
       this.#parts.txn.renewBudgets();
       this.#parts.redisExecutor.beginEntry(index);
@@ -511,6 +512,7 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   save(bytesMax = Infinity): boolean {
     if (!this.#parts.changes.save(bytesMax) || !this.#parts.redis.pages.save(bytesMax)) return false;
+    if (!this.#parts.keys.expiry.save(bytesMax)) return false;
     const { main, redis } = this.#parts.history;
     if (!this.#parts.storage.separate(bytesMax, main.start, redis.start)) return false;
     this.#parts.sessions.save();
