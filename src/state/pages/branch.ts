@@ -19,7 +19,7 @@ export function childOf(page: number, count: number, bytes: number): Child {
 }
 
 /** The approximate memory of a branch's objects, and of one entry besides its key. */
-const OVERHEAD_BYTES = { branch: 256, entry: 128 } as const;
+const OVERHEAD_BYTES = { branch: 256, entry: 136 } as const;
 
 /** A decoded branch of a tree. It shares its arrays with its copies until it changes them. */
 export class Branch {
@@ -29,11 +29,19 @@ export class Branch {
   /** The size of the keys. */
   ownBytes: number;
   #keys: readonly string[];
+  /** The `headOf` each key. A search compares these first, because each string is a miss in the processor's cache. */
+  #heads: readonly number[];
   #children: Child[];
   #isShared = false;
 
-  constructor(keys: readonly string[], children: Child[], ownBytes = sizeOf(keys)) {
+  constructor(
+    keys: readonly string[],
+    children: Child[],
+    ownBytes = sizeOf(keys),
+    heads: readonly number[] = keys.map(headOf),
+  ) {
     this.#keys = keys;
+    this.#heads = heads;
     this.#children = children;
     this.ownBytes = ownBytes;
   }
@@ -88,11 +96,13 @@ export class Branch {
 
   /** The position of the child to which a key belongs. */
   search(key: string): number {
-    const keys = this.#keys;
+    const heads = this.#heads;
+    const head = headOf(key);
     let low = 1;
-    for (let high = keys.length; low < high;) {
+    for (let high = heads.length; low < high;) {
       const middle = (low + high) >>> 1;
-      if ((keys[middle] as string) <= key) low = middle + 1;
+      const other = heads[middle] as number;
+      if (other === head ? this.keyAt(middle) <= key : other < head) low = middle + 1;
       else high = middle;
     }
     return low - 1;
@@ -104,6 +114,7 @@ export class Branch {
 
   insert(at: number, key: string, child: Child): void {
     this.#keys = this.#keys.toSpliced(at, 0, key);
+    this.#heads = this.#heads.toSpliced(at, 0, headOf(key));
     this.#ownChildren().splice(at, 0, child);
     this.ownBytes += key.length;
   }
@@ -111,6 +122,7 @@ export class Branch {
   remove(at: number): void {
     this.ownBytes -= this.keyAt(at).length;
     this.#keys = this.#keys.toSpliced(at, 1);
+    this.#heads = this.#heads.toSpliced(at, 1);
     this.#ownChildren().splice(at, 1);
   }
 
@@ -118,6 +130,7 @@ export class Branch {
   splitOff(at: number): Branch {
     const right = new Branch(this.#keys.slice(at), this.#ownChildren().splice(at));
     this.#keys = this.#keys.slice(0, at);
+    this.#heads = this.#heads.slice(0, at);
     this.ownBytes -= right.ownBytes;
     return right;
   }
@@ -133,7 +146,7 @@ export class Branch {
 
   /** Returns a branch with the same entries. Changes of either do not affect the other. */
   copy(): Branch {
-    const copy = new Branch(this.#keys, this.#children, this.ownBytes);
+    const copy = new Branch(this.#keys, this.#children, this.ownBytes, this.#heads);
     copy.page = this.page;
     copy.#isShared = this.#isShared = true;
     return copy;
@@ -147,3 +160,13 @@ export class Branch {
 }
 
 const sizeOf = (keys: readonly string[]): number => keys.reduce((sum, { length }) => sum + length, 0);
+
+const HEAD_BYTES = 6;
+
+/** The first bytes of a key, padded with zeros, as a number. Keys with different heads sort like those. */
+function headOf(key: string): number {
+  let head = 0;
+  for (let at = 0; at < HEAD_BYTES; at++) head = 256 * head + (at < key.length ? key.charCodeAt(at) : 0);
+  // The fraction makes V8 store all arrays of heads alike.
+  return head + 0.5;
+}

@@ -46,6 +46,7 @@ export class Collection implements Pages, PageHolder {
   id = 0;
   /** The decoded `meta` of a stream, which is kept so that it is decoded once. */
   view: object | undefined = undefined;
+  drops = 0;
   #lastPage = 0;
   /** Pages with higher numbers have been created by the current request. */
   #lastCommittedPage = 0;
@@ -57,8 +58,6 @@ export class Collection implements Pages, PageHolder {
   #changed: Set<number> | null = null;
   /** The pages that the current request has created or has been charged for, with the value of `#drops` at that time. */
   #used: Map<number, number> | null = null;
-  /** How often the unchanged pages have been dropped. */
-  #drops = 0;
   /** The branches that have been cut off with everything below them. */
   #detached: (readonly [page: number, height: number])[] | null = null;
 
@@ -150,8 +149,8 @@ export class Collection implements Pages, PageHolder {
     }
     const used = (this.#used ??= new Map());
     const usedAt = used.get(page);
-    if (usedAt === this.#drops || this.#changed?.has(page) === true) return node;
-    used.set(page, this.#drops);
+    if (usedAt === this.drops || this.#changed?.has(page) === true) return node;
+    used.set(page, this.drops);
     const { length: entries, ownBytes: bytes } = node;
     this.work.workingSet.loaded(this, workingBytesOf(node));
     // A page that the request has dropped costs work again, but earns none.
@@ -177,7 +176,7 @@ export class Collection implements Pages, PageHolder {
         workingSet.relocated(node.ownBytes);
         this.free(node);
       }
-      if (node.page === 0) (this.#used ??= new Map()).set((node.page = ++this.#lastPage), this.#drops);
+      if (node.page === 0) (this.#used ??= new Map()).set((node.page = ++this.#lastPage), this.drops);
       changed.add(node.page);
     }
     (this.#nodes ??= new Map()).set(node.page, node);
@@ -207,7 +206,7 @@ export class Collection implements Pages, PageHolder {
   }
 
   dropUnchanged(): void {
-    this.#drops++;
+    this.drops++;
     for (const page of this.#nodes?.keys() ?? [])
       if (this.#changed?.has(page) !== true) this.#nodes?.delete(page);
   }

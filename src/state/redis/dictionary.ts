@@ -34,6 +34,9 @@ const ORDERED_ENTRIES_MIN = 128;
 export class Dictionary {
   readonly collection: Collection;
   readonly #tree: Tree;
+  /** The last key that was hashed. The tree recognizes the identical string at once. */
+  #lastKey: string | null = null;
+  #lastHashed = '';
 
   constructor(collection: Collection) {
     this.collection = collection;
@@ -205,7 +208,11 @@ export class Dictionary {
 
   #hashed(key: string): string {
     this.collection.work.charge(costOfBytes(key.length));
-    return sortable32(hashText(key)) + key;
+    if (key !== this.#lastKey) {
+      this.#lastKey = key;
+      this.#lastHashed = sortable32(hashText(key)) + key;
+    }
+    return this.#lastHashed;
   }
 
   #indexOf(key: string): number {

@@ -25,6 +25,8 @@ export interface Pages {
   readonly work: Work;
   /** True if branches store the sizes of their children, and subtrees can be detached. */
   readonly hasSizes: boolean;
+  /** How often `shrink` has dropped pages. */
+  readonly drops: number;
   load(page: number): Node;
   /** Like `load`, but neither keeps the node nor charges for it. */
   peek(page: number): Node;
@@ -58,12 +60,17 @@ export class Tree {
   bytes = 0;
   readonly #pages: Pages;
   /** A page number until the root is needed. */
-  #storedRoot: Node | number = new Leaf();
+  #storedRoot: Node | number;
+  /** The result of the last search, if that was a `get`. Every change begins with a search. Many commands read an entry and then write it. */
+  #found: { readonly key: string; readonly path: Path; readonly drops: number } | null = null;
 
   constructor(pages: Pages, reader?: ByteReader) {
     this.#pages = pages;
     this.count = reader?.number() ?? 0;
-    if (reader === undefined || this.count === 0) return;
+    if (reader === undefined || this.count === 0) {
+      this.#storedRoot = new Leaf();
+      return;
+    }
     this.bytes = reader.number();
     this.#storedRoot = reader.number() || decodeNode(reader, 0, false);
     this.reopen();
@@ -71,6 +78,7 @@ export class Tree {
 
   /** Starts a request: charges for an inline root, and makes the next access load any other root. */
   reopen(): void {
+    this.#found = null;
     const root = this.#storedRoot;
     if (typeof root === 'number' || this.count === 0) return;
     if (root.page !== 0) this.#storedRoot = root.page;
@@ -133,7 +141,9 @@ export class Tree {
   }
 
   get(key: string): string | undefined {
-    return valueOf(this.#seekKey(key), key);
+    const path = this.#seekKey(key);
+    this.#found = { key, path, drops: this.#pages.drops };
+    return valueOf(path, key);
   }
 
   /** Returns the previous value. */
@@ -261,17 +271,25 @@ export class Tree {
 
   /** Descends to the first entry whose key is at least this one, or to the end of the leaf where it belongs. */
   #seekKey(key: string): Path {
-    this.#pages.work.charge(costOfComparing(key.length));
-    return this.#descend(key, 0);
+    const pages = this.#pages;
+    const found = this.#found;
+    this.#found = null;
+    pages.work.charge(costOfComparing(key.length));
+    pages.shrink();
+    if (found?.key !== key || found.drops !== pages.drops) return this.#descend(key, 0);
+    // The charges are those of another descent, which would load no page.
+    for (let depth = depthOf(found.path); depth >= 0; depth--) pages.work.charge(COST.lookup);
+    return found.path;
   }
 
   #seekIndex(index: number): Path {
+    this.#found = null;
+    this.#pages.shrink();
     return this.#descend(null, index);
   }
 
   /** Descends to a key or, if that is null, to an index. */
   #descend(key: string | null, index: number): Path {
-    this.#pages.shrink();
     let above: Step | null = null;
     let left = index;
     for (let node = this.#root, depth = 0; depth < DEPTH_MAX; depth++) {

@@ -18,11 +18,9 @@ type By = 'rank' | 'score' | 'lex';
 
 export const sortedSetCommands: readonly Command[] = [
   write('zadd', -4, 'fast fills_queue', 'enforced', oneKey('RW update'), (db, args) =>
-    zadd(db, args, new Set()),
+    zadd(db, args, NO_OPTIONS),
   ),
-  write('zincrby', 4, 'fast', 'enforced', oneKey('RW access update'), (db, args) =>
-    zadd(db, args, new Set(['incr'])),
-  ),
+  write('zincrby', 4, 'fast', 'enforced', oneKey('RW access update'), (db, args) => zadd(db, args, INCR)),
   write('zrem', -3, 'fast', 'waived', oneKey('RW delete'), zrem),
   read('zcard', 2, 'fast', oneKey('RO'), (db, [, key]) => sortedSetAt(db, key).size),
   read('zscore', 3, 'fast', oneKey('RO access'), (db, [, key, member]) =>
@@ -97,10 +95,13 @@ export function addOptionsOf(flags: ReadonlySet<string>): AddOptions {
   return { nx, xx, gt, lt, ch, incr };
 }
 
-function zadd(db: Database, args: Args, flags: Set<string>): Reply {
+const NO_OPTIONS = addOptionsOf(new Set());
+const INCR = addOptionsOf(new Set(['incr']));
+
+function zadd(db: Database, args: Args, implied: AddOptions): Reply {
   let at = 2;
-  while (ZADD_OPTIONS.includes(option(args[at]))) flags.add(option(args[at++]));
-  const options = addOptionsOf(flags);
+  let options = implied;
+  while (ZADD_OPTIONS.includes(option(args[at]))) options = { ...options, [option(args[at++])]: true };
   const { nx, xx, gt, lt, incr } = options;
   if (at === args.length || (args.length - at) % 2 === 1) syntaxError();
   if (nx && xx) fail('XX and NX options at the same time are not compatible');
