@@ -33,6 +33,9 @@ function collectNow(): void {
 /** Makes full collections rare under load, and runs them when idle or short of memory. `bytesMax` is the server's memory. Call this once it listens. */
 export function manageHeap(bytesMax: number, heldBytes: () => number): void {
   limitSlabs(SLAB_SHARE * bytesMax);
+  // The objects of a write survive until its sync, so V8 would learn to allocate those of all requests in the old generation. There
+  // they keep their arguments alive long after the reply, which makes each minor collection ten times as long.
+  setFlagsFromString('--no-allocation-site-pretenuring');
   sizeYoungGeneration();
   const adjustLimits = raiseHeapLimits(Math.min(UNCOLLECTED_SHARE * bytesMax, UNCOLLECTED_BYTES_MAX));
   const checkPressure = collectUnderPressure({
