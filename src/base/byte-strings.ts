@@ -27,6 +27,19 @@ export const textOf = (bytes: Uint8Array): string => latin1Slice.call(bytes, 0, 
 export const textOfPart = (bytes: Uint8Array, start: number, end: number): string =>
   latin1Slice.call(bytes, start, end);
 
+type Latin1Write = (this: Buffer, text: string, at: number, length: number) => number;
+
+/** The undocumented method behind `Buffer.write`, which spares looking up the encoding. */
+const latin1Write = /* @__PURE__ */ Reflect.get(Buffer.prototype as Buffer, 'latin1Write') as
+  | Latin1Write
+  | undefined;
+
+/** The bytes must have space for the byte string. */
+export function writeText(bytes: Buffer, at: number, byteString: string): void {
+  if (latin1Write === undefined) bytes.write(byteString, at, 'latin1');
+  else latin1Write.call(bytes, byteString, at, byteString.length);
+}
+
 export const bytesOf = (byteString: string): Buffer => Buffer.from(byteString, 'latin1');
 
 export const asText = (data: string | Uint8Array): string => (typeof data === 'string' ? data : textOf(data));

@@ -2,7 +2,7 @@
  * The building blocks of Redis requests in the log and of collections in the store. Everything is text with one byte per character,
  * because V8 slices, joins and compares such strings faster than buffers.
  */
-import { bytesOf, textOf } from '../../base/byte-strings.ts';
+import { bytesOf, textOf, writeText } from '../../base/byte-strings.ts';
 
 /** An integer from 0 to 2^53 − 1, seven bits per byte, lowest first. The high bit means that more follow. */
 export const encodeNumber = (value: number): string =>
@@ -12,6 +12,9 @@ export const encodeNumber = (value: number): string =>
 
 /** A length and the text. */
 export const encodeText = (text: string): string => encodeNumber(text.length) + text;
+
+/** V8 copies a shorter part of a string instead of referring to it. */
+export const SLICE_BYTES_MIN = 13;
 
 /** A slice keeps the whole of its string in memory, and this copy does not. */
 export const copyText = (text: string): string => textOf(bytesOf(text));
@@ -24,7 +27,7 @@ const sharedBytes = /* @__PURE__ */ Buffer.allocUnsafeSlow(16 * 1024);
 /** Writes text without its length. The bytes must have space for it. */
 export function writeChars(bytes: Buffer, at: number, text: string): void {
   const { length } = text;
-  if (length >= LOOP_CHARS_MAX) bytes.write(text, at, 'latin1');
+  if (length >= LOOP_CHARS_MAX) writeText(bytes, at, text);
   else for (let i = 0; i < length; i++) bytes[at + i] = text.charCodeAt(i);
 }
 
@@ -56,6 +59,13 @@ export class Writer {
   /** The result is valid until the next writer is used. */
   written(): Uint8Array {
     return new Uint8Array(this.#bytes.buffer, 0, this.#at);
+  }
+
+  /** Like `written`, but the result stays valid. */
+  copy(): Buffer {
+    const copy = Buffer.allocUnsafe(this.#at);
+    copy.set(this.written());
+    return copy;
   }
 
   number(value: number): void {
@@ -135,9 +145,9 @@ export class Reader {
   }
 
   /** Reads a count and that many items. */
-  list<T>(item: () => T): T[] {
+  list<T>(item: (reader: Reader) => T): T[] {
     const items: T[] = [];
-    for (let left = this.number(); left > 0; left--) items.push(item());
+    for (let left = this.number(); left > 0; left--) items.push(item(this));
     return items;
   }
 }

@@ -1,5 +1,5 @@
 /** A Redis command or MULTI block, as it travels from a connection to the state machine. */
-import { bytesOf, encodeUtf8, textOf } from '../../base/byte-strings.ts';
+import { decodeUtf8, encodeUtf8, textOf } from '../../base/byte-strings.ts';
 import { databaseNumbers, DATABASES_MAX, DEFAULT_DATABASES } from '../collections/commands.ts';
 import { Malformed, Reader, Writer } from './encoding.ts';
 import type { RespVersion } from './reply.ts';
@@ -83,17 +83,29 @@ export const NO_ORIGIN: RequestOrigin = { user: '', epochMs: 0, isLeader: false 
 
 const FLAG = { resp3: 1, isBlock: 2, isLeader: 4, hasTag: 8 } as const;
 
+/** Consecutive requests nearly always have the same user, and converting the name costs more than the rest of a short request. */
+function rememberingLast(convert: (name: string) => string): (name: string) => string {
+  let [last, converted] = ['', ''];
+  return (name) => {
+    // A slice would keep its whole request in memory.
+    if (name !== last) [last, converted] = [structuredClone(name), convert(name)];
+    return converted;
+  };
+}
+
+const encodeUser = /* @__PURE__ */ rememberingLast(encodeUtf8);
+const decodeUser = /* @__PURE__ */ rememberingLast(decodeUtf8);
+
 export function encodeRequest({ database, resp, commands, watched, origin, tag }: RedisRequest): Uint8Array {
   const flags =
     (resp === 3 ? FLAG.resp3 : 0) |
     (watched === undefined ? 0 : FLAG.isBlock) |
     (tag === undefined ? 0 : FLAG.hasTag) |
     (origin?.isLeader === true ? FLAG.isLeader : 0);
-  const user = origin?.user ? encodeUtf8(origin.user) : '';
   const writer = new Writer();
   writer.number(flags);
   writer.number(database);
-  writer.text(user);
+  writer.text(encodeUser(origin?.user ?? ''));
   writer.number(origin?.epochMs ?? 0);
   writer.number(commands.length);
   for (const args of commands) {
@@ -107,28 +119,31 @@ export function encodeRequest({ database, resp, commands, watched, origin, tag }
     writer.number(Number(existed));
   }
   if (tag !== undefined) writer.text(tag);
-  return Buffer.from(writer.written());
+  return writer.copy();
 }
+
+const readText = (reader: Reader): string => reader.text();
+const readTexts = (reader: Reader): string[] => reader.list(readText);
+const readWatchedKey = (reader: Reader): WatchedKey => ({
+  key: reader.text(),
+  version: reader.number(),
+  existed: reader.number() === 1,
+});
 
 /** Returns null if the bytes are malformed. */
 export function decodeRequest(bytes: Uint8Array): RedisRequest | null {
   const reader = new Reader(textOf(bytes));
-  const text = (): string => reader.text();
   try {
     const flags = reader.number();
     const database = reader.number();
-    const user = text();
     const origin = {
-      user: user && bytesOf(user).toString(),
+      user: decodeUser(reader.text()),
       epochMs: reader.number(),
       isLeader: (flags & FLAG.isLeader) !== 0,
     };
-    const commands = reader.list(() => reader.list(text));
-    const watched =
-      (flags & FLAG.isBlock) === 0
-        ? undefined
-        : reader.list(() => ({ key: text(), version: reader.number(), existed: reader.number() === 1 }));
-    const tag = (flags & FLAG.hasTag) === 0 ? undefined : text();
+    const commands = reader.list(readTexts);
+    const watched = (flags & FLAG.isBlock) === 0 ? undefined : reader.list(readWatchedKey);
+    const tag = (flags & FLAG.hasTag) === 0 ? undefined : reader.text();
     if (!reader.isAtEnd || database >= DATABASES_MAX || (watched === undefined && commands.length !== 1))
       return null;
     const resp = (flags & FLAG.resp3) === 0 ? 2 : 3;

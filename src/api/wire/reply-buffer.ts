@@ -1,3 +1,5 @@
+import { writeText } from '../../base/byte-strings.ts';
+
 const SPACE = 0x20;
 const CR = 0x0d;
 const LF = 0x0a;
@@ -6,6 +8,8 @@ const ZERO = 0x30;
 /** Most clients wait for each reply, which is small. A client that pipelines a second reply probably gets more. */
 const firstBufferBytes = 64;
 const nextBufferBytes = 512;
+/** It probably gets as many as last time, so up to this size the buffer grows in one step. */
+const expectedBytesMax = 32 * 1024;
 
 /** Nine digits fit in 32 bits, for which division is fast. */
 const BILLION = 1e9;
@@ -22,6 +26,7 @@ const noBytes = Buffer.alloc(0);
 export class ReplyBuffer {
   #bytes = noBytes;
   #length = 0;
+  #takenBytes = 0;
 
   /** The number of bytes that wait for `take`. */
   get length(): number {
@@ -32,6 +37,7 @@ export class ReplyBuffer {
   take(): Uint8Array {
     const taken = this.#length === this.#bytes.length ? this.#bytes : this.#bytes.subarray(0, this.#length);
     this.#bytes = noBytes;
+    this.#takenBytes = this.#length;
     this.#length = 0;
     return taken;
   }
@@ -48,7 +54,10 @@ export class ReplyBuffer {
     const needed = this.#length + count;
     if (this.#bytes.length >= needed) return;
     const isFirst = this.#length === 0;
-    const room = Math.max(needed, this.#length * 2, isFirst ? firstBufferBytes : nextBufferBytes);
+    const expected = isFirst
+      ? firstBufferBytes
+      : Math.max(nextBufferBytes, Math.min(this.#takenBytes, expectedBytesMax));
+    const room = Math.max(needed, this.#length * 2, expected);
     const grown = Buffer.allocUnsafe(room);
     if (!isFirst) grown.set(this.#bytes.subarray(0, this.#length));
     this.#bytes = grown;
@@ -71,7 +80,8 @@ export class ReplyBuffer {
   }
 
   protected longText(text: string): void {
-    this.#length += this.#bytes.write(text, this.#length, 'latin1');
+    writeText(this.#bytes, this.#length, text);
+    this.#length += text.length;
   }
 
   protected lineEnd(): void {

@@ -76,6 +76,7 @@ export class ByteMap {
   #liveBytes = 0;
   /** Caches the last lookup, so that a read followed by a write of the same key probes the table once. */
   #lastKey: StateKey | null = null;
+  #lastHash = 0;
   #lastSlot = -1;
 
   constructor(slabs: Slabs) {
@@ -124,7 +125,6 @@ export class ByteMap {
       return false;
     }
     if (2 * ++this.#size > this.#mask) this.#grow();
-    this.#lastKey = key;
     this.#lastSlot = this.#insert(hash, reference);
     return true;
   }
@@ -221,7 +221,7 @@ export class ByteMap {
 
   /** Returns the table offset of the key's slot, or -1. */
   #find(key: StateKey, hash: number): number {
-    if (key === this.#lastKey) return this.#lastSlot;
+    if (hash === this.#lastHash && key === this.#lastKey) return this.#lastSlot;
     const table = this.#table;
     let slot = hash & this.#mask;
     let found = -1;
@@ -235,6 +235,7 @@ export class ByteMap {
       slot = (slot + 1) & this.#mask;
     }
     this.#lastKey = key;
+    this.#lastHash = hash;
     this.#lastSlot = found;
     return found;
   }

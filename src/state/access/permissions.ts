@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts';
 import { limits } from '../../common/limits.ts';
 import { rangeOf } from '../../api/transaction.ts';
 import { isCommandRule, type Grants, type KeyRange, type PermissionLevel } from '../../api/access-change.ts';
-import { CHANNELS_PREFIX } from '../../api/redis/request.ts';
+import { CHANNELS_PREFIX, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { CommandRules, type DescribeCommand } from './command-rules.ts';
 import { KeyPatterns, keyPatternsIn, PatternSet, type KeyNeed } from './key-patterns.ts';
 import { hasKey, hasRange, joined, partsWithin } from './key-ranges.ts';
@@ -35,6 +35,8 @@ export class Permissions {
   readonly hasKeyPatterns: boolean;
   /** True if `mayUse` depends on its `need`. */
   readonly hasOneWayPatterns: boolean;
+  /** True if `mayUse` allows every use of every key in the Redis databases, which spares checking them one by one. */
+  readonly usesAllKeys: boolean;
   /** The rules for keys and channels. */
   readonly patternRules: readonly string[];
   readonly #allowedCommands: ReadonlySet<string>;
@@ -85,6 +87,10 @@ export class Permissions {
     this.#plainKeys = { read: plain('read'), write: plain('write'), manage: null };
     this.hasKeyPatterns = keys !== null;
     this.hasOneWayPatterns = keys?.isOneWay === true;
+    const { start, end } = rangeOf(REDIS_PREFIX);
+    this.usesAllKeys =
+      patterns.get('*') === 'both' ||
+      (hasRange(this.#ranges.read, start, end) && hasRange(this.#ranges.write, start, end));
     const channels = rules.flatMap((rule) => (rule.startsWith('&') ? rule.slice(1) : []));
     this.#channels = channels.length === 0 ? null : new PatternSet(channels, channels.includes('*'));
   }

@@ -147,6 +147,9 @@ export class StateHash {
     mixer.long(number);
     if (results === null) return;
     mixer.word(results.length);
+    // The operations of a Redis pipeline often share one reply.
+    let lastValue: Uint8Array | undefined;
+    let checksum = 0;
     for (const { status, version, value, flags = 0, lease = 0, expiresAtMs, marks = 0 } of results) {
       mixer.word(statusCode(status));
       mixer.long(version);
@@ -156,7 +159,8 @@ export class StateHash {
         mixer.word(marks);
       }
       if (value === undefined) continue;
-      mixer.word(crc32(value));
+      if (value !== lastValue) checksum = crc32((lastValue = value));
+      mixer.word(checksum);
       mixer.word(value.length);
       mixer.word(flags);
     }

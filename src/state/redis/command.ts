@@ -48,6 +48,8 @@ export interface Command extends CommandRow {
   readonly countsLookups: boolean;
   /** True for EVAL, its variants, SCRIPT, FCALL and FUNCTION. */
   readonly isScripting: boolean;
+  /** False if it names channels, selects a database, or uses a whole one. */
+  readonly namesOnlyKeys: boolean;
 }
 
 export interface Blocking {
@@ -81,6 +83,7 @@ function row(
     feature: 'redis',
     countsLookups: access === 'read' || flags.has('lookup'),
     isScripting: flags.has('@scripting'),
+    namesOnlyKeys: keys.channels === undefined && !flags.has('selects') && !flags.has('database'),
   };
 }
 

@@ -233,7 +233,8 @@ export class Database {
     if (key.length > bytesMax)
       this.refuse('keyBytesMax', `a key of ${key.length} bytes exceeds the limit of ${bytesMax}`);
     const { permissions } = this.context;
-    const isAllowed = permissions?.mayUse(right, this.prefix + key, need) !== false;
+    const isAllowed =
+      permissions?.usesAllKeys !== false || permissions.mayUse(right, this.prefix + key, need);
     if (this.accesses !== null && !(isAllowed && this.#isRepeatedAccess(right, key)))
       this.accesses.push({ right, key: this.prefix + key, isPrefix: false, isAllowed });
     if (!isAllowed) throw this.denial(`the '${key}' key`);

@@ -56,6 +56,7 @@ import {
   RedisError,
   replyBytes,
   type Reply,
+  type RespVersion,
 } from '../../api/redis/reply.ts';
 import {
   databasePrefix,
@@ -76,7 +77,10 @@ import type { KeyStatistics, RedisState, StoredScript } from './state.ts';
 import { findCommandAt, tooNewCommand, unknownCommand } from './table.ts';
 import { COST, Work } from './work.ts';
 
+/** The replies to most writes. */
 const OK_BYTES = /* @__PURE__ */ bytesOf(/* @__PURE__ */ encodeReply(OK, 2));
+const ZERO_BYTES = /* @__PURE__ */ bytesOf(/* @__PURE__ */ encodeReply(0, 2));
+const ONE_BYTES = /* @__PURE__ */ bytesOf(/* @__PURE__ */ encodeReply(1, 2));
 
 const DONE: OpResult = { status: 'ok', version: 0, value: OK_BYTES, flags: 0 };
 
@@ -135,7 +139,11 @@ export class RedisExecutor {
   #work: Work;
   /** The cluster version that `#work` counts for. */
   #workRelease: number;
+  #readWork: Work | null = null;
   #reads = 0;
+  /** The state of the current local read. */
+  #isReadLong = false;
+  #stopsIfLong = false;
   /** The estimated duration of the requests since the machine last reset this. */
   spentMs = 0;
   /** Receives an unexpected exception that has aborted a request, so that the server can log its stack. */
@@ -224,14 +232,7 @@ export class RedisExecutor {
     const reply = typeof admission === 'string' ? outcome : admission;
     if (reply instanceof TooManyChanges) db.exceeded = 'requestChanges';
     const isAborted = reply instanceof Aborted;
-    const value =
-      reply === OK
-        ? OK_BYTES
-        : encodeReplyBytes(
-            isAborted ? new RedisError(work.describe(reply)) : reply,
-            request.resp,
-            this.#pulse,
-          );
+    const value = this.#encoded(isAborted ? new RedisError(work.describe(reply)) : reply, request.resp);
     const success: OpResult = { status: 'ok', version: 0, value, flags: 0 };
     let result =
       admission !== 'deferred' && txn.fitsReply(value.length)
@@ -243,6 +244,11 @@ export class RedisExecutor {
     const { exceeded } = db;
     if (exceeded !== undefined && result.status === 'ok') result = { ...result, exceeded };
     return blocked === null || result.status !== 'ok' ? result : { ...result, status: 'not-found', blocked };
+  }
+
+  #encoded(reply: Reply, resp: RespVersion): Uint8Array {
+    if (reply === OK) return OK_BYTES;
+    return reply === 0 ? ZERO_BYTES : reply === 1 ? ONE_BYTES : encodeReplyBytes(reply, resp, this.#pulse);
   }
 
   readonly #allowsWrites = (db: Database): boolean =>
@@ -263,12 +269,7 @@ export class RedisExecutor {
     const refusal = tooNewCommand(request, this.#parts.release());
     if (refusal !== null) throw refusal;
     const past = request.at === undefined ? null : this.#pastAt(request.at);
-    let isLong = false;
-    const work = this.#newWork(() => {
-      isLong = true;
-      if (stopsIfLong) throw STOPPED;
-      this.#pulse();
-    });
+    const work = this.#beginRead(stopsIfLong);
     work.begin(this.#parts.settings.values, request.commands);
     const context: Context = {
       state,
@@ -302,10 +303,30 @@ export class RedisExecutor {
     const isAborted = outcome instanceof Aborted;
     const reply = isAborted ? new RedisError(work.describe(outcome)) : outcome;
     const encoded = encodeAnySize(reply, request.resp, this.#pulse);
+    work.workingSet.end();
     const { accesses, exceeded } = db;
+    const isLong = this.#isReadLong;
     const blocked = isAborted ? null : blockedOf(db, request);
     return { reply, encoded, blocked, accesses, exceeded, isLong, scripts: isAborted ? null : keptBy(db) };
   }
+
+  /** Returns the budget that all local reads share, because creating one costs as much as a lookup. */
+  #beginRead(stopsIfLong: boolean): Work {
+    const isGrowing = supports(this.#parts.release(), 'growingWorkBudget');
+    if (this.#readWork?.ignoresCaches !== isGrowing) this.#readWork = this.#newWork(this.#onLongRead);
+    this.#isReadLong = false;
+    this.#stopsIfLong = stopsIfLong;
+    this.#readWork.beginEntry(0);
+    // A read that has thrown has not released its pages.
+    this.#readWork.workingSet.end();
+    return this.#readWork;
+  }
+
+  readonly #onLongRead = (): void => {
+    this.#isReadLong = true;
+    if (this.#stopsIfLong) throw STOPPED;
+    this.#pulse();
+  };
 
   readonly scriptOf = (sha: string): StoredScript | null => storedScript(this.#parts.state, sha);
 
@@ -430,11 +451,10 @@ export class RedisExecutor {
       key.length <= keyBytesCeilingAt(this.#parts.release()) &&
       Math.max(name.length, text.length) <= txn.options.valueBytesMax &&
       text.length <= PUT_SHARE_MAX * this.#work.settings.redisRequestMemoryBytesMax;
-    if (
-      !fits ||
-      (permissions !== null && !(permissions.mayUse('write', key) && permissions.mayUse('read', key)))
-    )
-      return null;
+    const isAllowed =
+      permissions?.usesAllKeys !== false ||
+      (permissions.mayUse('write', key) && permissions.mayUse('read', key));
+    if (!fits || !isAllowed) return null;
     const work = this.#work;
     if (!txn.fitsReply(OK_BYTES.length)) return failed('deferred');
     if (work.ignoresCaches) {

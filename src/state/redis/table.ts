@@ -25,6 +25,7 @@ import { streamGroupCommands } from './commands/stream-groups.ts';
 import { streamInfoCommands } from './commands/stream-info.ts';
 import { streamCommands } from './commands/streams.ts';
 import { stringCommands } from './commands/strings.ts';
+import { SLICE_BYTES_MIN } from '../../api/redis/encoding.ts';
 import { parseInteger } from '../../api/redis/numbers.ts';
 import { channelKey } from './pubsub.ts';
 import { RedisError } from '../../api/redis/reply.ts';
@@ -67,12 +68,22 @@ const subcommands = new Map(commands.filter(isSubcommand).map((row) => [row.name
 
 const containers = containersOf(commands);
 
+/** The last name that was found. Each step of a request asks for its row, and a comparison is much cheaper than a lookup. */
+let lastName = '';
+let lastRow: Command | undefined;
+
 /** The row that a command names, whatever the number of its arguments. */
 export function rowOf(args: readonly string[]): Command | undefined {
   const name = args[0] ?? '';
-  return (
-    byName.get(name) ?? byName.get(option(name)) ?? subcommands.get(`${option(name)}|${option(args[1])}`)
-  );
+  if (name === lastName) return lastRow;
+  const row = byName.get(name) ?? byName.get(option(name));
+  if (row === undefined) return subcommands.get(`${option(name)}|${option(args[1])}`);
+  // A longer name would keep the input that it was sliced from in memory.
+  if (name.length < SLICE_BYTES_MIN) {
+    lastName = name;
+    lastRow = row;
+  }
+  return row;
 }
 
 /** Returns the row for a command, an error if its subcommand or number of arguments is wrong, or null if the name is unknown. */
@@ -201,6 +212,12 @@ export function* namedKeys(
       yield { command, args, right: rightOf(command, position), key: prefix + key, position };
   }
   return undefined;
+}
+
+/** Whether all `namedKeys` of a request are single keys of its database, and neither channels nor whole databases. */
+export function namesOnlyKeys({ commands }: RedisRequest): boolean {
+  for (const args of commands) if (rowOf(args)?.namesOnlyKeys === false) return false;
+  return true;
 }
 
 /** The key prefixes within which the commands of a request list keys. */

@@ -456,25 +456,28 @@ const isKept = (value: Uint8Array): boolean =>
 
 /**
  * Copies the values of a batch's results into one buffer of their own. A view or a pooled buffer would retain all the memory around
- * it until the client acknowledges the reply.
+ * it until the client acknowledges the reply. Consecutive results with the same value, as in a Redis pipeline, share its copy.
  */
 function lasting(results: readonly OpResult[]): OpResult[] {
   let bytes = 0;
   for (const { value } of results) if (value !== undefined && !isKept(value)) bytes += value.length;
   let memory: Buffer | undefined;
   let at = 0;
+  let copied: Uint8Array | undefined;
+  let value: Uint8Array;
   return results.map((result) => {
     const { status, version, flags, expiresAtMs, marks } = result;
     if (result.value === undefined)
       return result.accesses === undefined && result.exceedsSpaceQuota === undefined
         ? result
         : failed(status);
-    let { value } = result;
-    if (!isKept(value)) {
+    if (isKept(result.value)) value = result.value;
+    else if (result.value !== copied) {
       memory ??= Buffer.allocUnsafeSlow(bytes);
-      memory.set(value, at);
-      value = memory.subarray(at, (at += value.length));
+      memory.set(result.value, at);
+      value = memory.subarray(at, (at += result.value.length));
     }
+    copied = result.value;
     // The common case avoids a spread, which would cost more than the rest.
     if (flags !== undefined && expiresAtMs === undefined && marks === undefined)
       return { status, version, value, flags };

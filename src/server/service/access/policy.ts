@@ -26,6 +26,7 @@ import { needAt } from '../../../state/redis/key-spec.ts';
 import {
   firstDenied,
   namedKeys,
+  namesOnlyKeys,
   scannedPrefixes,
   tooNewCommand,
   usesScripts,
@@ -78,8 +79,8 @@ export class Policy {
   /** Whether `decide` would admit any read of the principal and have no effect: there are no users, quotas or audit log. */
   isIdle(principal: Principal): boolean {
     const { machine, auditor } = this.#setup;
-    if (this.closedDenial(principal) !== null) return false;
-    return auditor === null && principal.isCounted && !machine.access.isOn && machine.quotas.isEmpty;
+    const isOpen = auditor === null && principal.isCounted && !machine.access.isOn && machine.quotas.isEmpty;
+    return isOpen && this.closedDenial(principal) === null;
   }
 
   /**
@@ -342,6 +343,7 @@ function missingForAdmin(
 
 /** Most Redis writes reveal something about the old value, so they need a range with both permissions. A pattern allows what it does in Redis. */
 function missingForRedis(request: RedisRequest, permissions: Permissions, databases: number): Missing | null {
+  if (permissions.usesAllKeys && request.database < databases && namesOnlyKeys(request)) return null;
   for (const { command, args, right, key, position = 0, isPrefix } of namedKeys(request, databases)) {
     if (isPrefix) {
       if (permissions.grants(command.name)) continue;

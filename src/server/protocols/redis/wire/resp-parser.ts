@@ -1,5 +1,5 @@
 /** Parses the commands of a Redis client: RESP arrays of bulk strings, and inline commands. */
-import { copyText } from '../../../../api/redis/encoding.ts';
+import { copyText, SLICE_BYTES_MIN } from '../../../../api/redis/encoding.ts';
 import { ARGUMENT_OVERHEAD_BYTES, isPayload } from '../../../../api/redis/request.ts';
 import { textOfPart } from '../../../../base/byte-strings.ts';
 import { RingQueue } from '../../../../base/ring-queue.ts';
@@ -27,8 +27,6 @@ const CHUNK_OVERHEAD_BYTES = 256;
  * An argument can keep that whole string in memory.
  */
 const TEXT_BYTES_MAX = 1_024;
-/** V8 copies a shorter part of a string instead of referring to it. */
-const SLICE_BYTES_MIN = 13;
 
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
