@@ -289,7 +289,7 @@ export class ReadView {
           : { type: 'write', ops: [{ op: 'redis', request }] },
       );
     // Rate quotas need to learn which keys a script uses.
-    if (!machine.quotas.isEmpty && usesScripts(request)) machine.redis.reportAccesses();
+    if (machine.quotas.limitsRates && usesScripts(request)) machine.redis.reportAccesses();
     const { enforcedPermissions } = principal;
     const beganMs = clock.monotonicMs();
     const answer = machine.redis.read(

@@ -90,6 +90,7 @@ const INTERVAL_MS = 20;
 const HEADROOM_SHARE = 1 / 8;
 
 const NO_USAGE: Usage = { keys: 0, bytes: 0 };
+const NO_QUOTAS: readonly Quota[] = [];
 
 export class Quotas {
   readonly #storage: StateStorage;
@@ -100,6 +101,10 @@ export class Quotas {
   readonly #unsaved = new Set<Quota>();
   /** The log time of the next counting batch, Infinity if there is none, or undefined if it must be recomputed. */
   #nextMs: number | undefined = undefined;
+  /** All quotas, in order. */
+  #all: readonly Quota[] = [];
+  /** Whether any quota limits the rate of requests. */
+  limitsRates = false;
   /** The quotas that have an eviction policy, in order. */
   evicting: readonly EvictingQuota[] = [];
   /** Those of them that also have a limit. A policy alone, as Redis allows it, evicts nothing. */
@@ -132,6 +137,9 @@ export class Quotas {
 
   /** Returns the quotas that apply to the key. */
   matching(key: string): readonly Quota[] {
+    const all = this.#all;
+    // Most often the only quota is Redis's `maxmemory`, and every command comes here several times.
+    if (all.length === 1) return key.startsWith((all[0] as Quota).prefix) ? all : NO_QUOTAS;
     const found: Quota[] = [];
     for (const length of this.#lengths) {
       if (length > key.length) break;
@@ -418,6 +426,8 @@ export class Quotas {
     this.#nextMs = undefined;
     this.#lengths = [...lengths].sort((a, b) => a - b);
     const all = [...this.#quotas.values()];
+    this.#all = all;
+    this.limitsRates = all.some(({ limits }) => limits.requests !== undefined);
     this.evicting = all.filter((quota): quota is EvictingQuota => 'eviction' in quota);
     this.caches = this.evicting.filter(hasLimit);
     this.withoutHistory = all.flatMap(({ prefix, limits }) => (limits.history === false ? [prefix] : []));
@@ -430,6 +440,7 @@ export type HeldQuota = Pick<Quota, 'prefix' | 'limits'>;
 /** The read-only view of `Quotas` for code outside the state machine. */
 export interface QuotaView extends Iterable<ShownQuota> {
   readonly isEmpty: boolean;
+  readonly limitsRates: boolean;
   find(prefix: string): ShownQuota | null;
   matching(key: string): readonly HeldQuota[];
   evictionOf(prefix: string): EvictionPolicy | undefined;

@@ -76,10 +76,11 @@ export class Policy {
     this.#setup = setup;
   }
 
-  /** Whether `decide` would admit any read of the principal and have no effect: there are no users, quotas or audit log. */
+  /** Whether `decide` would admit any read of the principal and have no effect: there are no users, rate quotas or audit log. */
   isIdle(principal: Principal): boolean {
     const { machine, auditor } = this.#setup;
-    const isOpen = auditor === null && principal.isCounted && !machine.access.isOn && machine.quotas.isEmpty;
+    const isOpen =
+      auditor === null && principal.isCounted && !machine.access.isOn && !machine.quotas.limitsRates;
     return isOpen && this.closedDenial(principal) === null;
   }
 
@@ -102,10 +103,10 @@ export class Policy {
       return denial;
     }
     if ('isStep' in request && request.isStep) return null;
-    const tooMany = machine.quotas.isEmpty
-      ? null
-      : ((runsScript(request) ? rates.debtRefusal(principal.peer) : null) ??
-        rates.refusal(countedBy(request, principal.enforcedPermissions, this.#databases)));
+    const tooMany = machine.quotas.limitsRates
+      ? ((runsScript(request) ? rates.debtRefusal(principal.peer) : null) ??
+        rates.refusal(countedBy(request, principal.enforcedPermissions, this.#databases)))
+      : null;
     if (tooMany === null) auditor?.record(principal, request, true);
     else if (isFinal) principal.refused('rateQuota', describe(request));
     return tooMany;
@@ -113,7 +114,7 @@ export class Policy {
 
   /** Counts the keys that a script has used without declaring them. They are known only after it has run. */
   countUndeclared(principal: Principal, request: RedisRequest, accesses: readonly KeyAccess[]): void {
-    if (this.#setup.machine.quotas.isEmpty || !usesScripts(request)) return;
+    if (!this.#setup.machine.quotas.limitsRates || !usesScripts(request)) return;
     const keys = new Set(
       accesses.flatMap(({ key, isPrefix, isAllowed }) => (isAllowed && !isPrefix ? key : [])),
     );

@@ -137,7 +137,7 @@ export class Waiters {
   wakeAfter(ops: readonly WriteOp[]): boolean {
     const { redis, quotas, settings } = this.#hub.machine;
     // An attempt that finds nothing would use up a rate quota.
-    if (!quotas.isEmpty) return false;
+    if (quotas.limitsRates) return false;
     let hasWoken = false;
     for (const op of ops) {
       if (op.op !== 'redis' || op.request === null) continue;

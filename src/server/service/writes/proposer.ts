@@ -51,7 +51,7 @@ export class Proposer {
     const { database, resp, commands, watched } = op.request;
     const { quotas, redis } = this.#parts.machine;
     // Rate quotas need to learn which keys a script uses.
-    if (!quotas.isEmpty && usesScripts(op.request)) redis.reportAccesses();
+    if (quotas.limitsRates && usesScripts(op.request)) redis.reportAccesses();
     // Clients of other protocols encode their own requests, and must not pose as a Redis client.
     const tag = principal.protocol === 'redis' ? op.request.tag : undefined;
     const origin = this.#parts.originOf(principal);

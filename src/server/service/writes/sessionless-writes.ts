@@ -81,7 +81,7 @@ export class SessionlessWrites {
     if (refusal !== null && isDivisible({ ops, terms }) && ops.some(mayUseReserve))
       return this.#writeRemovals(ops, refusal, deadlineMs, done, principal);
     // Fast path: most writes only change keys.
-    const reportsAccesses = gate.auditor !== null || !machine.quotas.isEmpty;
+    const reportsAccesses = gate.auditor !== null || machine.quotas.limitsRates;
     const isPlain = ops.every(isPlainWrite) && !(reportsAccesses && ops.some(isRedis));
     const answer = (outcome: WriteOutcome): void => {
       this.#bytes -= call.bytes;
