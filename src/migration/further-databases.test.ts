@@ -9,7 +9,7 @@ import { silentReporter } from '../common/reporter.ts';
 import { decodeBlock } from '../state/backup/backup-block.ts';
 import { StateBackup } from '../state/backup/backup.ts';
 import { DatabaseMap } from './database-map.ts';
-import { savedParts, type SavedBlocks } from './rdb/saved-parts.ts';
+import { savedParts, savedValues, type SavedBlocks } from './rdb/saved-parts.ts';
 import { Target } from './redis/export/target.ts';
 import type { RedisConnection } from './redis/redis-connection.ts';
 import { Selection } from './redis/selection.ts';
@@ -32,8 +32,9 @@ function backupOf32(): SavedBlocks {
 
 test('an RDB export has the keys of all databases, and no others', async () => {
   const keys: string[] = [];
-  for await (const parts of savedParts(backupOf32()))
-    keys.push(...parts.map(({ database, name }) => `${database} ${name}`));
+  for await (const values of savedValues(backupOf32(), ''))
+    for (const parts of savedParts(values))
+      keys.push(...parts.map(({ database, name }) => `${database} ${name}`));
   assert.deepEqual(keys, ['20 list']);
 });
 

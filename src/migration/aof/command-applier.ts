@@ -10,12 +10,13 @@ import { rowOf } from '../../state/redis/table.ts';
 import { destinationOf, rewrite, wordOf, type Write } from '../redis/follow/translate.ts';
 import { databaseArgument } from '../redis/selection.ts';
 import type { DirectRedis } from './direct-redis.ts';
+import { keyAfter } from './direct-writes.ts';
 import { causeAt, placeholderCommands, type Cause } from './placeholders.ts';
 
 type Args = readonly string[];
 
 /** A request ends at either limit. */
-const REQUEST = { commands: 1_000, bytes: 256 * 1024 } as const;
+const REQUEST = { commands: 250, bytes: 64 * 1024 } as const;
 
 export class CommandApplier {
   readonly #redis: DirectRedis;
@@ -25,6 +26,8 @@ export class CommandApplier {
   readonly #swapped = new Map<number, number>();
   #selected = 0;
   #writes: Write[] = [];
+  /** The names of the keys that `#writes` use, or null if they can use others. */
+  #usedNames: Set<string> | null = new Set();
   #bytes = 0;
 
   /** `lose` receives the losses that have no placeholder, possibly several times each. */
@@ -60,13 +63,18 @@ export class CommandApplier {
     if (database >= this.#count) this.#lose({ ...loss, ...missingDatabase(this.#count) });
     else if (databasePrefix(database).length + name.length > limits.keyBytesCeiling)
       this.#lose({ ...loss, what: 'longKey' });
-    else for (const args of placeholderCommands(name, cause)) this.#writes.push({ database, args });
+    else for (const args of placeholderCommands(name, cause)) this.#queue({ database, args });
   }
 
   async flush(): Promise<void> {
     const writes = this.#writes.splice(0);
+    if (writes.length > 0 && (await this.#refusalOf(writes)) !== null) await this.#applySingly(writes);
     this.#bytes = 0;
-    if (writes.length === 0 || (await this.#refusalOf(writes)) === null) return;
+    this.#usedNames = new Set();
+    await this.#redis.keepPace();
+  }
+
+  async #applySingly(writes: readonly Write[]): Promise<void> {
     for (const write of writes) {
       const refusal = await this.#refusalOf([write]);
       if (refusal === null) continue;
@@ -84,7 +92,7 @@ export class CommandApplier {
     const name = wordOf(args[0]);
     if (name === 'select') this.#selected = databaseIn(args[1]);
     else if (name === 'swapdb') this.#swap(databaseIn(args[1]), databaseIn(args[2]));
-    else if (name === 'function') this.#addFunction(args);
+    else if (name === 'function') this.#queue({ database: 0, args });
     else if (name === 'eval' || name === 'evalsha') throw invalid(SCRIPTS);
     else this.#addWrite(name, args);
   }
@@ -95,20 +103,18 @@ export class CommandApplier {
     const destination = destinationOf(name, args) ?? database;
     const commands = rewrite(name, args);
     if (commands.length === 0) return;
-    this.#bytes += rowBytes(args);
-    if (name === 'flushall') this.#writes.push({ database: 0, args: ['FLUSHALL'] });
+    if (name === 'flushall') this.#queue({ database: 0, args: ['FLUSHALL'] });
     else if (Math.max(database, destination) < this.#count) {
       for (const each of commands)
         if (rowOf(each) === undefined) this.#skipWritten({ database, args: each }, unsupported(args));
-        else this.#writes.push({ database, args: each });
+        else if (!this.#putDirectly({ database, args: each })) this.#queue({ database, args: each });
     } else if (destination === database) this.#skipWritten({ database, args }, missingDatabase(this.#count));
     else {
       this.skip(
         { database: destination, name: args[name === 'move' ? 1 : 2] ?? '' },
         missingDatabase(this.#count),
       );
-      if (name === 'move' && database < this.#count)
-        this.#writes.push({ database, args: ['DEL', args[1] ?? ''] });
+      if (name === 'move' && database < this.#count) this.#queue({ database, args: ['DEL', args[1] ?? ''] });
     }
   }
 
@@ -128,9 +134,22 @@ export class CommandApplier {
     return args.with(at, String(database));
   }
 
-  #addFunction(args: Args): void {
-    this.#bytes += rowBytes(args);
-    this.#writes.push({ database: 0, args });
+  /** Such a write overtakes those in the queue, so it must not depend on them. Returns false if it has to be queued too. */
+  #putDirectly(write: Write): boolean {
+    const used = this.#usedNames;
+    const part = used && keyAfter(wordOf(write.args[0]), write);
+    if (used === null || part === null || (used.size > 0 && used.has(part.name))) return false;
+    return (part.type === 'string' || !this.#redis.has(part)) && this.#redis.put(part);
+  }
+
+  #queue(write: Write): void {
+    const command = rowOf(write.args);
+    const names = command === undefined ? [] : keysOf(command, write.args);
+    // The patterns of SORT name further keys.
+    if (names.length === 0 || command?.name === 'sort') this.#usedNames = null;
+    for (const name of names) this.#usedNames?.add(name);
+    this.#writes.push(write);
+    this.#bytes += rowBytes(write.args);
   }
 
   /** An unknown command is assumed to write its first argument, as those of the common modules do. */

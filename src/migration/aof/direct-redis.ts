@@ -4,20 +4,20 @@ import {
   parseAnswer,
   ReplyError,
   type Commands,
+  type RedisKey,
   type RedisReply,
   type Send,
 } from '../../api/collections/commands.ts';
 import type { KeyPart } from '../../api/redis/rdb/items.ts';
+import { databasePrefix } from '../../api/redis/request.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import { poll } from '../../base/retry.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { limits } from '../../common/limits.ts';
-import { programVersion } from '../../common/program-version.ts';
 import type { Store } from '../../replication/store/store.ts';
-import { decodeBlock } from '../../state/backup/backup-block.ts';
-import { StateBackup } from '../../state/backup/backup.ts';
+import { HeldKeys } from '../../state/backup/held-keys.ts';
 import type { BulkLoad } from '../../state/machine/bulk-load.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
+import type { SavedValue } from '../../state/redis/rdb-encoder.ts';
 import { savedParts } from '../rdb/saved-parts.ts';
 
 /** A state without keys. */
@@ -60,6 +60,10 @@ export class DirectRedis {
     return this.#load.put(part);
   };
 
+  has({ database, name }: RedisKey): boolean {
+    return this.#target.machine.redis.has(databasePrefix(database) + name);
+  }
+
   /** Rejects with a `ReplyError`, and changes nothing, if any command fails. Replies other than integers become `OK`. */
   readonly write: Send = async (database, commands) => (await this.#run(database, commands, true)).slice(1);
 
@@ -80,21 +84,25 @@ export class DirectRedis {
 
   /** Yields all keys that have not expired. They can be changed meanwhile. */
   async *parts(): AsyncGenerator<KeyPart[], void> {
-    const target = this.#target;
+    const { machine, store } = this.#target;
     await this.#checkpoint();
-    // A key that had expired before the cluster's start has the log time 1.
-    const backup = new StateBackup(target.store.holdState(), Math.max(1, target.machine.stampMs));
-    async function* blocks() {
-      for (let block; (block = backup.next(limits.snapshotChunkBytes)) !== null; target.check()) {
-        yield { entries: decodeBlock(block) ?? [] };
+    const held = store.holdState();
+    try {
+      // A key that had expired before the cluster's start has the log time 1.
+      const keys = new HeldKeys(held, Math.max(1, machine.stampMs), machine.epochMs as number);
+      function* values(): Generator<SavedValue | null, void> {
+        for (const live of keys.scan()) yield live && keys.read(live);
+      }
+      for (
+        let batches = savedParts(values()), parts;
+        (parts = held.read(() => batches.next().value));
+        this.#target.check()
+      ) {
+        yield parts;
         await nextTurn();
       }
-    }
-    try {
-      const head = { id: '', clusterId: '', takenAt: '', program: programVersion, ...backup.facts };
-      yield* savedParts({ head, blocks });
     } finally {
-      backup.close();
+      held.close();
     }
   }
 

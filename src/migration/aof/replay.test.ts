@@ -38,6 +38,18 @@ test('keys expire only after the last command', async () => {
   );
 });
 
+test('a command that gives a key its whole value keeps its place among the others', async () => {
+  const cases = {
+    'APPEND a 1; SET a 2; SET b 3; RENAME b c; SET b 4': '0/a=2 0/b=4 0/c=3',
+    'SET a 1; FLUSHDB; SET b 2': '0/b=2',
+    'RPUSH l a b; SET wa 2; SET wb 1; SORT l BY w* STORE s; SET wa 0; DEL l wa wb': '0/s=b a',
+    'HSET h f 1 f 2; HMSET h g 3; SADD s m m; RPUSH l a; RPUSH l b': '0/h=f,2 g,3 0/l=a b 0/s=m',
+    [`SET a 1 PXAT ${LATER_MS}; SET a 2; SADD b m; SET b 3`]: '0/a=2 0/b=3',
+  };
+  for (const [commands, keys] of Object.entries(cases))
+    assert.equal((await replayed(commands)).join(' '), keys, commands);
+});
+
 test('hash fields expire only after the last command', async () => {
   const commands = [
     'HSETEX h PXAT 9 FIELDS 3 a 1 b 2 c 3; HINCRBY h a 1; HPERSIST h FIELDS 1 b',

@@ -48,7 +48,6 @@ export class AofReplay {
     }
     await loader.finish();
     await this.#applier.endFile();
-    await this.#redis.keepPace();
   }
 
   /** Yields the result like the items of an RDB file. It deletes the keys that it reports as lost. */

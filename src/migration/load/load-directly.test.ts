@@ -81,6 +81,13 @@ test('commands can renew an expired key of a snapshot, even if the file does not
     );
 });
 
+test('a string that replaces a large collection leaves none of its pages', async () => {
+  assert.equal(
+    await loaded([SNAPSHOT, aofOf('SET s 1', 'SET b 3')]),
+    '0/b=3 0/h=f,v 0/s=1; 3 keys, 1 expired',
+  );
+});
+
 test('swapped databases get their numbers, and flushed keys leave nothing behind', async () => {
   const numbers = Array.from({ length: 1_200 }, (_, at) => at);
   const commands = aofOf(

@@ -1,4 +1,4 @@
-/** Reads the Redis keys of a backup in the form that an RDB file is parsed into. */
+/** Reads the Redis keys of a backup or a held state in the form that an RDB file is parsed into. */
 import type { KeyPart } from '../../api/redis/rdb/items.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import { DEFAULT_DATABASES, redisKeyOf } from '../../api/collections/commands.ts';
@@ -19,7 +19,7 @@ export interface SavedBlocks {
   blocks(): AsyncIterable<{ readonly entries: readonly BackupEntry[] }>;
 }
 
-const BATCH_BYTES = 256 * 1024;
+const BATCH_BYTES = 64 * 1024;
 
 /**
  * Yields the Redis keys of each block. A collection can be read only until the next value is requested. `prefix` is a byte string that
@@ -62,19 +62,22 @@ function expiryOf(record: Uint8Array, head: BackupHead): number | null {
   return atMs === 0 ? null : wallTimeAt(atMs, head.logTimeMs, wallTimeOf(head));
 }
 
-/** Like `savedValues`, in batches of parts that stay valid. */
-export async function* savedParts(file: SavedBlocks): AsyncGenerator<KeyPart[], void> {
+/** Converts values to batches of parts that stay valid. A null ends the batch, which can then be empty. */
+export function* savedParts(values: Iterable<SavedValue | null>): Generator<KeyPart[], void> {
   const batch: KeyPart[] = [];
   let batchBytes = 0;
-  for await (const values of savedValues(file, ''))
-    for (const value of values)
+  for (const value of values)
+    if (value === null) {
+      yield batch.splice(0);
+      batchBytes = 0;
+    } else
       for (const [part, bytes] of partsOf(value)) {
         batch.push(part);
         if ((batchBytes += part.name.length + bytes) < BATCH_BYTES) continue;
         yield batch.splice(0);
         batchBytes = 0;
       }
-  if (batch.length > 0) yield batch;
+  yield batch;
 }
 
 function* partsOf({

@@ -7,7 +7,14 @@ import { messageOf, type KvraftError } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
 import { OPERATOR } from '../config/layout.ts';
-import { entriesIn, fileToLoad, fingerprintsOf, rdbVersionOf, type Fingerprint } from './redis-files.ts';
+import {
+  entriesIn,
+  fileToLoad,
+  fingerprintsOf,
+  hashBesideLoad,
+  rdbVersionOf,
+  type Fingerprint,
+} from './redis-files.ts';
 import { DigestBuilder, type Digest } from './replicas/content-digest.ts';
 import { positionOf } from './replicas/position.ts';
 import { archiveFiles } from './save-files.ts';
@@ -19,7 +26,7 @@ import type { Comparison, Volume } from './volume.ts';
 export interface LoadPlan {
   /** Null if there is no data. */
   readonly file: string | null;
-  /** They are computed while the server starts, but before the load, so that the next start notices a Redis that was still running. */
+  /** They describe the files before the load, so that the next start notices a Redis that was still running. */
   readonly files: Promise<readonly Fingerprint[]>;
 }
 
@@ -76,7 +83,7 @@ export async function planLoad(
   const hiding = comparison === null ? [] : hidingSnapshot(volume, comparison, names);
   if (hiding.length > 0) logger.warn({}, `moved ${hiding.join(', ')} to ${archiveFiles(volume, hiding)}`);
   const file = await fileToLoad(directory, names, choices, logger);
-  const files = fingerprintsOf(directory, names, comparison?.files);
+  const files = fingerprintsOf(directory, names, comparison?.files, hashBesideLoad);
   // The load reports a failure.
   files.catch(() => undefined);
   if (comparison === null) volume.mark('loading');
@@ -137,7 +144,6 @@ export async function load(
     throw invalid(`${file} is empty, which no snapshot is: replace or delete it`);
   logger.info({}, `loading ${file}; until that is complete, commands that use data fail with LOADING`);
   const { loadDirectly, DirectRedis } = await import('../../migration/load/load-directly.ts');
-  await plan.files;
   const target = server.directLoad();
   await target.advance();
   const redis = new DirectRedis(target, OPERATOR);

@@ -5,7 +5,7 @@
  * Until `releaseExpiry`, the databases are under a live import, so their keys do not expire, as in a Redis that is loading.
  */
 import { databaseNumbers, type Commands } from '../../api/collections/commands.ts';
-import { scoreOf, type Row } from '../../api/collections/read.ts';
+import { rowBytes, scoreOf, type Row } from '../../api/collections/read.ts';
 import type { BatchCommand } from '../../api/ops.ts';
 import { Writer } from '../../api/redis/encoding.ts';
 import { IMPORT } from '../../api/redis/import.ts';
@@ -29,6 +29,7 @@ import { Collection } from '../redis/collection.ts';
 import { Dictionary } from '../redis/dictionary.ts';
 import { UNLIMITED } from '../redis/saved-pages.ts';
 import { SortedSet } from '../redis/sorted-set.ts';
+import { NODE_BYTES_MAX } from '../redis/tree.ts';
 import { Work } from '../redis/work.ts';
 import { runBatch } from '../txn/batch.ts';
 import type { Parts } from './parts.ts';
@@ -43,6 +44,7 @@ const LOAD_SETTINGS = [
   'redisReplyBytesMax',
 ] as const;
 
+const COMPARED_ROWS_MAX = 32;
 const MOVED_PER_STEP = 256;
 
 export class BulkLoad {
@@ -199,6 +201,18 @@ export class BulkLoad {
   }
 }
 
+/** Whether the fields or members are distinct, and certain to fit into one node, where they keep their order. */
+function isFlatDictionary(rows: readonly Row[]): boolean {
+  if (rows.length > COMPARED_ROWS_MAX) return false;
+  let bytes = 0;
+  for (let at = 0; at < rows.length; at++) {
+    const row = rows[at] as Row;
+    for (let before = 0; before < at; before++) if (rows[before]?.[0] === row[0]) return false;
+    bytes += rowBytes(row);
+  }
+  return bytes <= NODE_BYTES_MAX;
+}
+
 function fill(collection: Collection, rows: readonly Row[]): void {
   if (collection.type === 'list')
     collection.trees[0].append(
@@ -208,7 +222,12 @@ function fill(collection: Collection, rows: readonly Row[]): void {
   else if (collection.type === 'zset') {
     const set = new SortedSet(collection);
     for (const row of rows) set.set(row[0] as string, scoreOf(row[1] as string));
-  } else {
+  } else if (isFlatDictionary(rows))
+    collection.trees[0].append(
+      rows.map((row) => row[0] as string),
+      rows.map((row) => row[1] ?? ''),
+    );
+  else {
     const dictionary = new Dictionary(collection);
     for (const row of rows) dictionary.set(row[0] as string, row[1] ?? '');
   }

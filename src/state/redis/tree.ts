@@ -17,7 +17,7 @@ const ROOT_ENTRIES_MAX = 128;
 /** A node that falls below this size is merged with a neighbour, if they fit into one. */
 const ENTRIES_MIN = 16;
 /** A node above this size is split, so that a small change does not rewrite large neighbours. */
-const NODE_BYTES_MAX = 4 * 1024;
+export const NODE_BYTES_MAX = 4 * 1024;
 const DEPTH_MAX = 64;
 
 /** The pages of one collection, with its uncommitted changes. */
