@@ -472,5 +472,5 @@ test('many small entries start a checkpoint, and those that follow count as its 
     store.advance(at(index));
     return store.checkpointLag;
   });
-  assert.deepEqual(lags, [0, 0, 0.25]);
+  assert.deepEqual(lags, [0, 0, 100_000]);
 });

@@ -44,8 +44,6 @@ const CHECKPOINT_INTERVAL_MS = 60_000;
  * their number, and its size limit would allow half a million small ones.
  */
 const CHECKPOINT_ENTRIES = 200_000;
-/** A checkpoint of a large state writes a page for each entry, so more than that can arrive while it runs. */
-const REPLAYED_ENTRIES_MAX = 2 * CHECKPOINT_ENTRIES;
 /**
  * In-memory state is saved in chunks of this size or this share of a checkpoint, with a pause after each.
  * Chunks grow to twice what was written during the pause, so that saving always finishes.
@@ -173,7 +171,7 @@ export class OverlayStore implements Store {
   }
 
   get checkpointLag(): number {
-    return this.#checkpoint?.isInFlight === true ? this.#active.entries.size / REPLAYED_ENTRIES_MAX : 0;
+    return this.#checkpoint?.isInFlight === true ? this.#active.entries.size : 0;
   }
 
   get isClosing(): boolean {

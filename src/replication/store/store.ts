@@ -216,10 +216,7 @@ export interface Store extends StateStorage {
   readonly installedIndex: number;
   /** Applied bytes that are so far durable only in the log. */
   readonly dirtyBytes: number;
-  /**
-   * The entries that have been written during the running checkpoint, as a share of the most that a restart should have to replay. It is
-   * 0 if no checkpoint is running.
-   */
+  /** The number of entries that have been written during the running checkpoint, or 0 if none is running. */
   readonly checkpointLag: number;
   /** How long the disk took to commit each checkpoint. */
   readonly commitDurations: Durations;

@@ -8,8 +8,10 @@ import type { RdbFormat, StateDump } from '../service/kv-service.ts';
 import type { Service } from '../service/service.ts';
 
 const POLL_MS = 10;
-/** A start replays this much in under a second. */
-const NEGLIGIBLE_LAG = 1 / 20;
+/** A start replays this many entries in under a second. */
+const NEGLIGIBLE_LAG = 20_000;
+/** A stalled disk must not keep a server from stopping. */
+const CHECKPOINT_WAIT = { delayMs: POLL_MS, timeoutMs: 30_000 } as const;
 
 export interface DiskFacts {
   /** Infinity if it is unknown. */
@@ -61,5 +63,5 @@ export const redisHost = ({ service, store, replica, clock }: HostParts): RedisH
   drainClients: (exceptId) =>
     new Promise((resolve) => service.redis.clients.drain(exceptId, clock, stoppingMsMax, resolve)),
   admitClients: () => void (service.redis.clients.isDraining = false),
-  finishCheckpoint: () => poll(() => store.checkpointLag < NEGLIGIBLE_LAG, { delayMs: POLL_MS }),
+  finishCheckpoint: () => poll(() => store.checkpointLag < NEGLIGIBLE_LAG, CHECKPOINT_WAIT),
 });

@@ -35,7 +35,7 @@ export interface ProposalRouterOptions {
   /** The size limit of an entry that batches proposals. A larger proposal gets its own entry. */
   readonly entryBytes: number;
   readonly logTimeMs: () => number;
-  /** How far the store's checkpoints are behind, as a share of their limit. */
+  /** The store's dirty bytes as a share of their limit. Above 1, no more entries are applied. */
   readonly backlog: () => number;
   /** Why the disk cannot take this many bytes of entries although it accepts fewer, or empty. */
   readonly sizeRefusal: (bytes: number) => string;

@@ -118,7 +118,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
       sliceBytes: Math.min(options.sliceBytes ?? SLICE_BYTES, fittingBytes),
       sliced: () => (supports(release(), 'slicedCommands') ? hooks.sliced : null),
       logTimeMs: () => logTime.nowMs(),
-      backlog: () => Math.max(store.dirtyBytes / options.dirtyBytesMax, store.checkpointLag),
+      backlog: () => store.dirtyBytes / options.dirtyBytesMax,
       sizeRefusal: hooks.sizeRefusal,
       uncommittedBytesMax: hooks.uncommittedBytesMax,
       schedule,
