@@ -11,7 +11,8 @@ import { poll } from '../../base/retry.ts';
 import { messageOf } from '../../common/errors.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
 import { backlogOf } from '../../server/listeners/socket-port.ts';
-import { PROTECTED, WILDCARDS } from '../../server/ports/redis-ports.ts';
+import { PROTECTED } from '../../server/ports/redis-ports.ts';
+import { bindName, WILDCARDS } from '../../server/ports/bind-address.ts';
 import { checkEnvironment, writePidFile } from '../redis-server/surroundings.ts';
 import { invalid } from '../redis-server/syntax.ts';
 import { Client } from './client.ts';
@@ -77,7 +78,7 @@ async function listen(sentinel: Sentinel): Promise<Server[]> {
     }
   };
   for (const address of bind) {
-    const name = address.replace(/^-/, '');
+    const name = bindName(address);
     const at = { host: WILDCARDS[name] ?? name, ipv6Only: name.includes(':') };
     if (port !== 0) await open(createServer(options, accept), { ...at, port }, name !== address);
     if (keys !== null)

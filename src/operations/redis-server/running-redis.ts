@@ -8,6 +8,7 @@ import type { Reporter } from '../../common/reporter.ts';
 import { isReplica, parseInfo, replicasOf } from '../../migration/redis/redis-info.ts';
 import { askOnce } from '../../migration/redis/redis-socket.ts';
 import { DEFAULT_USER } from '../../api/access-change.ts';
+import { bindName } from '../../server/ports/bind-address.ts';
 import type { Step } from '../install/steps.ts';
 import { failure } from '../install/system.ts';
 import { megabytes } from '../install/takeover-plan.ts';
@@ -29,7 +30,7 @@ function askerOf(
 ): ((commands: Commands) => Promise<RedisReply[]>) | null {
   const password = users.wasDefaultOpen ? '' : users.initial.get(DEFAULT_USER)?.texts[0];
   if (port === 0 || password === undefined) return null;
-  const first = (bind[0] ?? '*').replace(/^-/, '');
+  const first = bindName(bind[0] ?? '*');
   const host = /^(?:\*|0\.0\.0\.0)$/.test(first) ? '127.0.0.1' : /^::\*?$/.test(first) ? '::1' : first;
   const endpoint = { host, port, address: `port ${port}`, tls: null, timeoutMs: TIMEOUT_MS };
   return (commands) =>

@@ -16,6 +16,7 @@ import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { SaveAtStop } from '../../server/protocols/redis/snapshots.ts';
 import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
 import { LOADING } from '../../server/status/subsystems/access.ts';
+import { bindName } from '../../server/ports/bind-address.ts';
 import { launch } from '../serve/launch.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
 import type { ConfiguredUsers } from './configured-users.ts';
@@ -66,7 +67,7 @@ async function redisSettingsOf(
 }
 
 const isLocal = ({ bind, port, tls }: RedisSettings): boolean =>
-  bind.every((address) => isLoopback(address.replace(/^-/, ''))) || (port === 0 && tls === null);
+  bind.every((address) => isLoopback(bindName(address))) || (port === 0 && tls === null);
 
 function logReady(settings: RedisSettings, logger: Logger): void {
   const { bind, port, tls, socket, acl, isProtected } = settings;

@@ -17,9 +17,8 @@ import type { Peer } from '../service/access/peer.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { redisCluster } from './redis-cluster.ts';
 import type { Snapshots } from '../protocols/redis/snapshots.ts';
+import { bindName, WILDCARDS } from './bind-address.ts';
 import type { RedisSettings } from './redis-settings.ts';
-
-export const WILDCARDS: Readonly<Record<string, string>> = { '*': '0.0.0.0', '::*': '::' };
 
 export const PROTECTED = Buffer.from(
   '-DENIED kvraft is running in protected mode and has no password, so it accepts only local clients. ' +
@@ -41,7 +40,7 @@ const parametersOf = ({ bind, port, tcp, tls, socket, isProtected, process }: Re
 function surveyOf(settings: RedisSettings, access: AccessView): RedisSurvey {
   const { bind, port, tls, socket, acl, isProtected } = settings;
   const isOpen = needsNoPassword(acl, access);
-  const names = bind.map((address) => address.replace(/^-/, ''));
+  const names = bind.map(bindName);
   const isWildcard = (name: string): boolean => name in WILDCARDS || Object.values(WILDCARDS).includes(name);
   return {
     addresses: isOpen && isProtected ? ['localhost'] : names.some(isWildcard) ? null : names,
@@ -87,7 +86,7 @@ export class RedisPorts implements Listener {
   /** The ports at which other machines need neither a password nor a certificate. */
   get openPorts(): number[] {
     const { bind, port, tls, acl, isProtected } = this.#settings;
-    if (isProtected || bind.every((address) => isLoopback(address.replace(/^-/, '')))) return [];
+    if (isProtected || bind.every((address) => isLoopback(bindName(address)))) return [];
     if (!needsNoPassword(acl, this.#context.service.gate.access)) return [];
     return [port, tls?.wantsCertificate === false ? tls.port : 0].filter((each) => each !== 0);
   }
@@ -123,7 +122,7 @@ export class RedisPorts implements Listener {
   };
 
   async #bind(address: string, port: number, tls: TlsAcceptor | null): Promise<void> {
-    const name = address.replace(/^-/, '');
+    const name = bindName(address);
     try {
       await this.#open({ host: WILDCARDS[name] ?? name, port, ipv6Only: name.includes(':') }, tls);
     } catch (error) {

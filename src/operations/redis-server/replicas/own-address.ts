@@ -2,6 +2,7 @@
 import { BlockList, isIP } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
 import type { ServerEndpoints } from '../../../replication/net/server-address.ts';
+import { bindName } from '../../../server/ports/bind-address.ts';
 import type { Settings } from '../settings.ts';
 
 type Listening = Pick<Settings, 'bind' | 'port' | 'tls' | 'replication'>;
@@ -20,7 +21,7 @@ export function endpointsAt(host: string, settings: Listening): ServerEndpoints 
 }
 
 function boundHost(host: string, bind: readonly string[]): string {
-  const addresses = bind.map((address) => address.replace(/^-/, ''));
+  const addresses = bind.map(bindName);
   if (addresses.some((address) => [host, '*', '0.0.0.0', '::*', '::'].includes(address))) return host;
   return addresses.find((address) => !/^(127\.|::1$|localhost$)/.test(address)) ?? addresses[0] ?? host;
 }
