@@ -1,9 +1,10 @@
-/** Logs for the features of releases 4 and 5 that generated commands do not reach. */
+/** Logs for the features from release 4 on that generated commands do not reach. */
 import assert from 'node:assert/strict';
 import type { AccessChange } from '#dist/api/access-change.js';
 import type { Op } from '#dist/api/ops.js';
-import { IMPORT } from '#dist/api/redis/import.js';
+import { IMPORT, IMPORTER_STATES } from '#dist/api/redis/import.js';
 import type { RedisRequest } from '#dist/api/redis/request.js';
+import { passwordSetOf } from '#dist/common/password-hash.js';
 import { releaseOf, supports } from '#dist/common/releases.js';
 import { AWAITING_RESTORE } from '#dist/state/access/access.js';
 import { StateBackup } from '#dist/state/backup/backup.js';
@@ -449,7 +450,176 @@ const restores: Scenarios = {
   },
 };
 
+function expireFields(log: RecordedLog): void {
+  const read = (key: string): string =>
+    run(log, `hpttl ${key} fields 2 1 2; hpexpiretime ${key} fields 2 1 2; hscan ${key} 0; hlen ${key}`);
+  // The large hash has several pages, and every second field expires.
+  for (const [key, count] of Object.entries({ small: 4, large: 1_200 })) {
+    run(
+      log,
+      repeat(count, `redis.call('hset', '${key}', i, i)`),
+      repeat(count / 2, `redis.call('hpexpire', '${key}', 100, 'fields', 1, 2 * i)`),
+      `copy ${key} copy replace; memory usage ${key}; object encoding ${key}`,
+    );
+    const restore = `return redis.call('restore', 'restored', 0, redis.call('dump', '${key}'), 'replace')`;
+    assert.match(run(log, ['eval', restore, 0]), /\+OK/);
+    log.stampMs += 100;
+    for (const step of [() => undefined, expire]) {
+      step(log);
+      for (const each of [key, 'copy', 'restored']) assert.match(read(each), new RegExp(`:${count / 2}\r`));
+    }
+  }
+  run(
+    log,
+    ['hsetex', 'relative', 'px', 5 * HOUR_MS, 'fields', 1, 1, 'a'],
+    ['hsetex', 'absolute', 'pxat', ORIGIN.epochMs + 5 * HOUR_MS, 'fields', 2, 1, 'a', 2, 'a'],
+    ['hpexpire', 'absolute', 7 * HOUR_MS, 'fields', 1, 2],
+  );
+  for (const [hours, isAfterDowntime] of [
+    [1, true],
+    [6, false],
+    [16, true],
+  ] as const) {
+    log.setClock(hours * HOUR_MS, isAfterDowntime);
+    for (const key of ['relative', 'absolute']) read(key);
+    expire(log);
+  }
+  assert.match(run(log, 'exists relative absolute'), /:0/);
+}
+
+function applyRules(log: RecordedLog): void {
+  const none = { read: [], write: [], manage: [] };
+  const password = passwordSetOf('c2FsdA==', ['aGFzaA==', 'b3RoZXI=']);
+  const rules = ['~*:own', '%R~read:*', '%W~write:*', '&news.*', '+@all', '-incr', '-object|encoding'];
+  const rename = [
+    ['get', 'fetch'],
+    ['flushdb', ''],
+  ] as const;
+  const changes: readonly AccessChange[] = [
+    { action: 'set-user', user: 'ada', roles: ['redis-acl/ada'], password, rules },
+    { action: 'set-role', role: 'renamed', grants: { ...none, write: [''], allow: ['slowlog'], rename } },
+    { action: 'set-user', user: 'bob', roles: ['renamed'], password: passwordSetOf('c2FsdA==', 'any') },
+    { action: 'set-user', user: 'eve', roles: ['renamed'], isOff: true },
+    { action: 'set-user', user: 'root', roles: ['admin'], password },
+    ENABLE,
+  ];
+  for (const [at, each] of changes.entries()) {
+    change(log, each);
+    log.access = { user: SERVER, version: at + 1 };
+  }
+  const commands =
+    'set a:own 1; set other 1; get read:a; set read:a 1; set write:a 1; get write:a; incr a:own; object encoding a:own; fetch a:own; ' +
+    'keys *; scan 0; publish news.a a; publish other a; slowlog get; latency latest; save; flushdb';
+  const replies = ['ada', 'bob'].flatMap((user) =>
+    commands.split('; ').flatMap((command) =>
+      ['pcall', 'acl_check_cmd'].flatMap((call) => {
+        const words = ['eval', `return redis.${call}(unpack(ARGV))`, 0, ...command.split(' ')];
+        return log.batch([request([words], { origin: { ...ORIGIN, user } })]);
+      }),
+    ),
+  );
+  assert.match(replies[0] ?? '', /\+OK/);
+  assert.match(replies[2] ?? '', /^ok \d+ -/);
+}
+
+function useFurtherDatabases(log: RecordedLog): void {
+  const resize = (redisDatabases: number | null): string =>
+    log.batch([{ op: 'access', change: { action: 'set-settings', settings: { redisDatabases } } }])[0] ?? '';
+  const runIn = (database: number, ...words: Words): string =>
+    log.batch([request([words], { database })])[0] ?? '';
+  // A key with the prefix of a new database prevents the change, and so does a key in a removed one.
+  log.batch([put('redis/20/other')]);
+  assert.doesNotMatch(resize(10_000), /^ok/);
+  log.batch([{ op: 'delete', key: 'redis/20/other', version: 0 }]);
+  assert.match(resize(10_000), /^ok/);
+  assert.match(runIn(9_999, 'set', 'a', 1, 'px', HOUR_MS), /\+OK/);
+  run(log, 'rpush l a; copy l l db 16; move l 100; move l 10000');
+  assert.doesNotMatch(resize(null), /^ok/);
+  // The state hashes pin the records of the flushes, of which a database keeps four.
+  for (const count of [3, 1, 1, 2, 1, 0]) {
+    runIn(100, ...repeat(count, "redis.call('set', i, '')"));
+    runIn(100, 'flushdb');
+  }
+  run(log, 'flushall');
+  expire(log);
+  assert.match(resize(4), /^ok/);
+  assert.doesNotMatch(runIn(100, 'set', 'a', 1), /\+OK/);
+}
+
+function limitChanges(log: RecordedLog): void {
+  const rewrite = (count: number, value: string): Op =>
+    request([repeat(count, `redis.call('set', i, '${value}')`)]);
+  log.batch([rewrite(200, 'first')]);
+  run(log, repeat(300, "redis.call('zadd', 'z', i, string.rep('m', 300) .. i)"));
+  log.append({ command: 'expire', changeBytesMax: 2_000 });
+  assert.match(log.batch([rewrite(200, 'refused')])[0] ?? '', /OOM/);
+  assert.match(log.batch([rewrite(30, 'admitted'), rewrite(30, 'deferred')])[1] ?? '', /^deferred/);
+  run(log, 'zpopmin z; zremrangebyscore z 50 250; del z');
+  log.append({ command: 'expire', changeBytesMax: 0 });
+  assert.doesNotMatch(log.batch([rewrite(200, 'admitted')])[0] ?? '', /OOM/);
+}
+
+function limitCaches(log: RecordedLog): void {
+  const write = (): unknown => run(log, repeat(20, "redis.call('append', i, string.rep('a', 1000))"));
+  change(log, { action: 'set-quota', prefix: 'redis/', bytes: MIB, evict: 'allkeys-lru', history: false });
+  expire(log);
+  for (const diskLimit of [10_000, 0]) {
+    write();
+    log.append({ command: 'expire', diskLimit });
+    write();
+    log.batch([put('redis/0/put'), put('plain')]);
+  }
+  // The first change keeps the history off.
+  for (const more of [{}, { history: true }])
+    change(log, { action: 'set-quota', prefix: 'redis/', keys: 100, ...more });
+  const subscribers = {
+    redisSubscriberBytesMax: 1,
+    redisSubscriberSoftBytesMax: 1,
+    redisSubscriberSoftMsMax: 1,
+  };
+  change(log, {
+    action: 'set-settings',
+    settings: { ...subscribers, legacyClients: 1, anonymousClients: 1 },
+  });
+}
+
+function callFunctions(log: RecordedLog): void {
+  const library = `#!lua name=counters
+    local calls = 0
+    local function write() calls = calls + 1 redis.call('incr', 'n') return calls end
+    redis.register_function('write', write)
+    redis.register_function{function_name = 'waived', flags = {'allow-oom'}, callback = write}`;
+  assert.match(run(log, ['function', 'load', library]), /counters/);
+  assert.match(run(log, 'fcall write 0; flushall; script flush; fcall write 0'), /:1/);
+  for (const result of ['tostring(os.clock())', "redis.call('wait', 1, 0)", "redis.call('waitaof', 0, 0, 0)"])
+    assert.match(run(log, ['eval', `return ${result}`, 0]), /^ok \d+ [^-]/);
+  change(log, { action: 'set-quota', prefix: 'redis/', bytes: 1 });
+  expire(log);
+  for (const flags of ['', '#!lua\n', '#!lua flags=allow-oom\n', '#!lua flags=no-writes\n'])
+    run(log, ['eval', `${flags}return 1`, 0]);
+  assert.match(run(log, ['function', 'load', 'replace', library], 'fcall write 0'), /OOM/);
+  assert.match(run(log, 'fcall waived 0; function delete counters'), /\+OK/);
+}
+
+function reportImport(log: RecordedLog): void {
+  log.batch([block([IMPORT.begin, 'first', 0])]);
+  for (const state of ['unknown', ...IMPORTER_STATES])
+    log.batch([block([IMPORT.apply, 'first', state, 'a fault']), block([IMPORT.status])]);
+  log.batch([block([IMPORT.begin, 'second', 0]), block([IMPORT.apply, 'first', 'working', ''])]);
+  log.batch([block([IMPORT.apply, 'second', 'working', '']), block([IMPORT.end, 'second'])]);
+}
+
 type Scenarios = Readonly<Record<string, (log: RecordedLog) => void>>;
+
+const ofRelease6: Scenarios = {
+  'commands on hashes whose fields expire': expireFields,
+  'scripts of users with ACL rules, and with allowed and renamed commands': applyRules,
+  'commands and flushes in further databases': useFurtherDatabases,
+  'requests that change more than the disks can take': limitChanges,
+  'writes to a cache that has no history and is short of disk space': limitCaches,
+  'functions and scripts, also above maxmemory': callFunctions,
+  'the reports of a live import': reportImport,
+};
 
 const ofRelease5: Scenarios = {
   'commands after a clock that was set back': setClockBack,
@@ -476,4 +646,5 @@ export const scenariosOf = (release: number): Scenarios => ({
   ...(supports(release, 'clusterClock') && ofRelease4),
   ...(supports(release, 'eviction') && ofRelease5),
   ...(supports(release, 'replacedUsers') && restores),
+  ...(supports(release, 'fieldExpiry') && ofRelease6),
 });

@@ -13,12 +13,16 @@ const activity = [
   { ask: 'disk' },
   { ask: 'integrity' },
   { ask: 'verify', restart: false },
+  { ask: 'count-copies', index: 1, count: 1, waitMs: 0 },
+  { ask: 'redis-settings' },
+  { ask: 'survey' },
 ];
 
 /** The requests that the CLI and other servers send to the peer port (LogPort). */
 export const administration: Interface<{ readonly ask: string }> = {
   name: 'administration',
   users: 'commands and servers of another version',
+  follows: ['redis-resp2', 'redis-resp3'],
   requests: () => [
     { ask: 'status' },
     { ask: 'remove', server: 99 },

@@ -1,3 +1,4 @@
+import { aclRules } from './acl-rules.ts';
 import { administration } from './administration.ts';
 import { backups } from './backups.ts';
 import { caches } from './caches.ts';
@@ -7,6 +8,7 @@ import { collections } from './collections.ts';
 import { commandLine } from './command-line.ts';
 import { commands } from './commands.ts';
 import { configuration } from './configuration.ts';
+import { databases } from './databases.ts';
 import { diagnosis, problemCodes } from './diagnosis.ts';
 import { environment } from './environment.ts';
 import { etcdGateway, etcdGrpc } from './etcd.ts';
@@ -15,7 +17,7 @@ import { exportedNames } from './exports.ts';
 import { http } from './http.ts';
 import { imageVariables } from './image-variables.ts';
 import { image } from './image.ts';
-import { install } from './install.ts';
+import { adoption, install } from './install.ts';
 import type { Interface } from './interface.ts';
 import { checkedHistories } from './histories.ts';
 import { log } from './log.ts';
@@ -26,6 +28,7 @@ import { openApi } from './openapi.ts';
 import { peerMessages } from './peer-messages.ts';
 import { recovery } from './recovery.ts';
 import { redisMigration } from './redis-migration.ts';
+import { redisReplicas } from './redis-replicas.ts';
 import { redisDirectives, redisServer } from './redis-server.ts';
 import { redisResp2, redisResp3 } from './redis.ts';
 import { rpc } from './rpc.ts';
@@ -66,15 +69,19 @@ export const interfaces = [
   log,
   diagnosis,
   caches,
+  databases,
+  aclRules,
   backups,
   s3Variables,
   redisMigration,
   redisDirectives,
   redisServer,
+  redisReplicas,
   sentinelPort,
   secureCluster,
   managedCluster,
   install,
+  adoption,
   recovery,
   chartValues,
   chartObjects,

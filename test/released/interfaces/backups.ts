@@ -58,6 +58,11 @@ const steps: readonly Step[] = [
     runForJson('restore archive --to #4', 'dryRun', 'restored'),
     run('range'),
     { ...runForJson('status'), until: '"restoredFrom"' },
+    // The subcommands, which were options before release 6.
+    runForJson('backup list snapshots', 'backups[].empty'),
+    runForJson('backup verify archive'),
+    runForJson('backup deletions archive', 'deletions[].command', 'deletions[].prefix'),
+    runForJson('backup discontinue --dry-run', 'isDryRun'),
   ),
 ];
 

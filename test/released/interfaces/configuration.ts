@@ -78,6 +78,14 @@ const everyName = {
   clusterSecretFile: 'secret',
   clusterSecretRequired: false,
   initialUsersFile: 'users.json',
+  replicationTls: { cert: 'replica.pem', key: 'replica.key', ca: 'redis-ca.pem' },
+  legacyAccess: {
+    protocols: ['redis', 'etcd', 'http', 'memcached', 'text', 'rpc'],
+    plaintext: true,
+    addresses: ['127.0.0.3'],
+    hostname: true,
+    redisTls: { port: 6380, cert: 'redis.pem', key: 'redis.key', ca: 'redis-ca.pem' },
+  },
   auditLog: { file: 'audit.log', reads: ['secrets/'], writes: ['config/'] },
 } satisfies ConfigInput;
 
@@ -107,6 +115,7 @@ function missingNames(build: string): string[] {
     ServerInput: server,
     MonitorInput: monitor,
     TlsInput: everyName.tls,
+    LegacyAccessInput: everyName.legacyAccess,
     AuditInput: everyName.auditLog,
   };
   const file = join(build, 'dist', 'server', 'config', 'input.d.ts');
@@ -156,6 +165,8 @@ export function settingsOf(config: Config.ClusterConfig): object {
       'redisVersion',
       'initialUsersFile',
       'publicSentinel',
+      'replicationTls',
+      'legacyAccess',
     ),
     memoryBytesMax: config.memory.bytesMax,
     redisAnnounce: config.redisAnnounce.map((entry) => pick(entry, 'id', 'host', 'port')),

@@ -48,6 +48,31 @@ const starts: readonly Start[] = [
   { environment: { REDIS_RDB_POLICY_DISABLED: 'yes' } },
   { environment: { VALKEY_TLS_ENABLED: 'yes' } },
   { environment: { REDIS_TLS_ENABLED: 'yes' }, command: ['--port', '7000'] },
+  {
+    environment: {
+      ...{ REDIS_REPLICATION_MODE: 'slave', REDIS_MASTER_HOST: 'redis', REDIS_MASTER_PORT_NUMBER: '6380' },
+      ...{ REDIS_MASTER_PASSWORD: 'a', REDIS_REPLICA_IP: 'replica', REDIS_REPLICA_PORT: '6381' },
+    },
+  },
+  {
+    environment: {
+      ...{ VALKEY_REPLICATION_MODE: 'replica', VALKEY_PRIMARY_HOST: 'valkey' },
+      VALKEY_PRIMARY_PASSWORD_FILE: 'password',
+    },
+  },
+  // These run a Sentinel.
+  {
+    environment: {
+      ...{ REDIS_MASTER_SET: 'shop', REDIS_MASTER_HOST: 'primary', REDIS_MASTER_PORT_NUMBER: '6380' },
+      ...{ REDIS_MASTER_USER: 'sentinel', REDIS_MASTER_PASSWORD: 'a', REDIS_SENTINEL_PASSWORD: 'b' },
+      ...{ REDIS_SENTINEL_QUORUM: '3', REDIS_SENTINEL_DOWN_AFTER_MILLISECONDS: '5000' },
+      ...{ REDIS_SENTINEL_PORT_NUMBER: '26380', REDIS_SENTINEL_ANNOUNCE_HOSTNAMES: 'yes' },
+      ...{ REDIS_SENTINEL_ANNOUNCE_IP: 'sentinel', REDIS_SENTINEL_ANNOUNCE_PORT: '26381' },
+    },
+  },
+  { environment: { VALKEY_SENTINEL_FAILOVER_TIMEOUT: '5000' } },
+  { environment: {}, command: ['--sentinel'] },
+  { environment: { REDIS_PASSWORD: 'a' }, command: ['sentinel.conf', '--sentinel'] },
 ];
 
 /** The arguments that the image `kvraft-redis` passes to `kvraft` for the variables of other Redis images. */

@@ -1,5 +1,6 @@
-import { Site, whyNoSite } from '../../support/site/site.ts';
-import { setOf, type Interface } from './interface.ts';
+import { startDebianRedis, whyNoDebianRedis } from '../../support/site/debian-redis.ts';
+import { Site, whyNoSite, type Machine } from '../../support/site/site.ts';
+import { fieldsOf, setOf, type Answering, type Interface } from './interface.ts';
 
 const HOST = '10.0.0.10';
 
@@ -41,26 +42,68 @@ const scripts: readonly string[] = [
   ...describe('kvraft-backup', '/var/lib/kvraft-backups'),
 ];
 
-/** The users, files and units that `kvraft install` creates, on a machine in a container with its own systemd. */
+const LEGACY_CLIENT = onServer('REDISCLI_AUTH=secret redis-cli -e get job 2>/dev/null');
+
+const adoptionScripts: readonly string[] = [
+  quiet(onServer('REDISCLI_AUTH=secret redis-cli set job waiting')),
+  onServer('kvraft install --redis --dry-run --json'),
+  onServer('ls /etc/systemd/system/redis-server.service.d'),
+  quiet(onServer('kvraft install --redis')),
+  onServer('ls /etc/systemd/system/redis-server.service.d'),
+  LEGACY_CLIENT,
+  `kvraft adopt ${HOST} --dry-run --json`,
+  `kvraft adopt ${HOST} --json`,
+  'find kvraft-cluster -printf "%p %m\\n" | sort',
+  installBundle('server-0'),
+  onServer('systemctl is-active redis-server kvraft'),
+  quiet('kvraft status --wait 1m'),
+  'kvraft get job --db 0',
+  'kvraft settings get legacyClients',
+  LEGACY_CLIENT,
+  'kvraft adopt --finish --force --json',
+  'kvraft settings get legacyClients',
+  LEGACY_CLIENT,
+];
+
+/** Runs scripts beside a machine in a container with its own systemd. Of JSON, only the names of the fields are compared. */
+async function openSite(
+  build: string,
+  prepare?: (machine: Machine) => Promise<void>,
+): Promise<Answering<string>> {
+  const site = new Site('10.0.0.1', { builds: [build] });
+  const close = (): Promise<void> => site[Symbol.asyncDispose]();
+  site.installPackage(build);
+  try {
+    const machine = await site.boot(HOST, { build, hasDisk: false });
+    await prepare?.(machine);
+  } catch (error) {
+    await close();
+    throw error;
+  }
+  return {
+    async answer(script) {
+      const { code, stdout } = await site.try(script);
+      if (stdout.startsWith('{')) return { code, output: fieldsOf(JSON.parse(stdout)) };
+      return { code, lines: setOf(stdout.match(/.+/g) ?? []) };
+    },
+    close,
+  };
+}
+
+/** The users, files and units that `kvraft install` creates. */
 export const install: Interface<string> = {
   name: 'install',
   users: 'scripts that install servers, and the tools that manage their files and units',
   whyUnavailable: whyNoSite,
   requests: () => scripts,
-  async open({ build }) {
-    const site = new Site('10.0.0.1', { builds: [build] });
-    const close = (): Promise<void> => site[Symbol.asyncDispose]();
-    site.installPackage(build);
-    await site.boot(HOST, { build, hasDisk: false }).catch(async (error: unknown) => {
-      await close();
-      throw error;
-    });
-    return {
-      async answer(script) {
-        const { code, stdout } = await site.try(script);
-        return { code, lines: setOf(stdout.match(/.+/g) ?? []) };
-      },
-      close,
-    };
-  },
+  open: ({ build }) => openSite(build),
+};
+
+/** The way from Debian's Redis to a managed server, with `kvraft install --redis` and `kvraft adopt`. */
+export const adoption: Interface<string> = {
+  name: 'adoption',
+  users: 'scripts that replace a Redis and adopt its server',
+  whyUnavailable: () => whyNoSite() || whyNoDebianRedis(),
+  requests: () => adoptionScripts,
+  open: ({ build }) => openSite(build, (machine) => startDebianRedis(machine, 'secret')),
 };

@@ -8,7 +8,7 @@ export interface Interface<Request, Target = Subject> {
   readonly users: string;
   /** The reason why this machine cannot run the requests, such as a missing program, or false. */
   whyUnavailable?(): string | false;
-  /** The interfaces that must have run on the same cluster, because the responses include their metrics. */
+  /** The interfaces that must have run on the same cluster, because the responses include their metrics or flushes. */
   readonly follows?: readonly string[];
   /** The codes of the problems that the requests provoke. The recorder refuses a status with any other. */
   readonly problems?: readonly string[];

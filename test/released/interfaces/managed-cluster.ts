@@ -28,6 +28,11 @@ const requests: readonly Request[] = [
   run('cert rotate-ca --finish', 'code'),
   run(`get jobs:1 --db 1 ${APP}`),
   'files',
+  runForJson('app list', 'applications[].name'),
+  runForJson('cert list'),
+  ...['cert renew', 'app remove mail'].map((line) => runForJson(`${line} --dry-run`, 'isDryRun')),
+  run('token save mail', 'code', { input: `kvraft_mail_${'x'.repeat(43)}\n` }),
+  runForJson('app remove mail', 'isDryRun'),
   run('token recover --config kvraft-cluster/server-0/config.json', 'code', {
     environment: { KVRAFT_ID: '0' },
   }),
@@ -55,7 +60,11 @@ export const managedCluster: Interface<Request> = {
       async answer(request) {
         if (request === 'files') return setOf(Object.keys(deployment.modes()).toSorted());
         const env = { HOME: cwd, ...request.environment };
-        const command = new Program(executableOf(build), request.arguments, { cwd, env });
+        const command = new Program(executableOf(build), request.arguments, {
+          cwd,
+          env,
+          input: request.input ?? '',
+        });
         return comparable(request, await command.ended(TIMEOUT_MS), versions);
       },
       close: () => deployment[Symbol.asyncDispose](),

@@ -25,7 +25,7 @@ const steps: readonly Step[] = [
 export const recovery: Interface<Step> = {
   name: 'recovery',
   users: 'scripts that recover a cluster',
-  problems: ['config-outdated'],
+  problems: ['config-outdated', 'only-copy'],
   requests: () => steps,
   open: openOwnCluster,
 };

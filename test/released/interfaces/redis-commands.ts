@@ -139,6 +139,43 @@ export const dataCalls: readonly RedisCall[] = [
   ...[keys, transactions, scripts],
 ].flatMap(redisCalls);
 
+const newerStrings = `
+SET cas a; SET cas b IFEQ a; SET cas c IFEQ a GET; SET cas c IFNE a; DIGEST cas; SET cas d IFDEQ 0000000000000000
+SET cas d IFDNE 0000000000000000; DELIFEQ cas a; DELEX cas IFNE d; DELEX cas IFEQ d; MSETEX 2 p abc q abd NX EX 1000000
+INCREX limited BYINT 5 UBOUND 3 SATURATE; INCREX limited BYFLOAT 0.5 EX 1000000; BITCOUNT p 1
+BITOP DIFF r p q; BITOP DIFF1 r p q; BITOP ANDOR r p q; BITOP ONE r p q; GET r`;
+
+const fieldTimes = `
+HSETEX f EX 1000000 FIELDS 2 a 1 b 2; HSET f c 3 d 4; HEXPIRE f 5 GT FIELDS 2 a none; HPEXPIRE f 1000000000 NX FIELDS 1 c
+HEXPIREAT f ${FUTURE} FIELDS 1 a; HPEXPIREAT f ${FUTURE}000 FIELDS 1 b; HTTL f FIELDS 2 d none; HPTTL f FIELDS 1 a # types
+HEXPIRETIME f FIELDS 1 a # types; HPEXPIRETIME f FIELDS 1 d; HPERSIST f FIELDS 2 a d; HGETEX f PERSIST FIELDS 2 b none
+HGETDEL f FIELDS 1 a; HEXPIRE f 0 FIELDS 1 b; HGETALL f # map`;
+
+const newerCollections = `
+XADD log 1 a 1; XADD log 2 a 2; XADD log KEEPREF MAXLEN 9 3 a 3; XGROUP CREATE log g 0; XREADGROUP GROUP g ada STREAMS log >
+XACKDEL log g ACKED IDS 2 1 9; XDELEX log DELREF IDS 1 2; XTRIM log ACKED MAXLEN 0; XREADGROUP GROUP g bob CLAIM 0 STREAMS log > # types
+ZADD votes 5 a 7 b; ZUNION 2 votes votes AGGREGATE COUNT WITHSCORES
+GEOADD towns 10.75 59.91 Oslo 18.07 59.33 Stockholm; GEOSEARCH towns BYPOLYGON 3 9 59 12 59 11 61`;
+
+const LIBRARY = `'#!lua name=lib
+redis.register_function{function_name = "echo", flags = {"no-writes"}, callback = function(keys, args) return {keys[1], args[1]} end}'`;
+
+const functions = `
+FCALL echo 1 k v; FCALL_RO echo 1 k v; FCALL none 0; FUNCTION LIST LIBRARYNAME lib WITHCODE; FUNCTION STATS # fields
+FUNCTION DUMP # types; FUNCTION RESTORE damaged; FUNCTION KILL; FUNCTION DELETE lib; FUNCTION DELETE lib
+SCRIPT LOAD 'return 1'; SCRIPT SHOW ${SHA}; EVAL 'return {type(os.clock()), redis.call("WAIT", 0, 0)}' 0`;
+
+/** The data commands of release 6. They leave no library behind. */
+export const newerDataCalls: readonly RedisCall[] = [
+  ...[newerStrings, fieldTimes, newerCollections].flatMap(redisCalls),
+  ...[LIBRARY, LIBRARY, `REPLACE ${LIBRARY}`].map((words) => ({ command: `FUNCTION LOAD ${words}` })),
+  ...redisCalls(functions),
+];
+
+const newerServer = `
+MULTI; MULTI; EXEC; MEMORY PURGE; CONFIG SET hz 20; CONFIG GET hz # map; dump> REPLCONF capa eof; dump> REPLCONF rdb-only 1
+dump> REPLCONF rdb-filter-only functions; SCRIPT FLUSH`;
+
 const blocking = `
 waiter> BLPOP queue 0 # later; RPUSH queue job; waiter>
 waiter> XREAD BLOCK 0 STREAMS t 9-9 # later; XADD t 10 a 1; waiter>`;
@@ -199,4 +236,6 @@ export const allCalls: readonly RedisCall[] = [
   ...restores,
   ...redisCalls('GET restored; EXPIRETIME restored # types'),
   ...[blocking, caching, serverInScripts, pubSub, introspection, server, diagnosis].flatMap(redisCalls),
+  ...newerDataCalls,
+  ...redisCalls(newerServer),
 ];

@@ -33,6 +33,8 @@ export class RedisConnection implements Disposable {
 
   constructor(port: number) {
     this.#socket = connect({ port, host: '127.0.0.1', noDelay: true }).setEncoding('latin1');
+    // The next read reports a lost connection.
+    this.#socket.on('error', () => undefined);
   }
 
   ask(...words: readonly (string | number)[]): Promise<Reply> {
@@ -71,7 +73,8 @@ export class RedisConnection implements Disposable {
       const text = this.#socket.read() as string | null;
       if (text !== null) return void (this.#received += text);
       // The socket emits a final `readable` event when it ends.
-      if (this.#socket.readableEnded) throw new Error('the server has closed the connection');
+      if (this.#socket.readableEnded || this.#socket.destroyed)
+        throw new Error('the server has closed the connection');
       await once(this.#socket, 'readable', { signal: AbortSignal.timeout(TIMEOUT_MS) });
     }
   }

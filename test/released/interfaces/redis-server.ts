@@ -52,6 +52,18 @@ dbfilename data.rdb
 save 900 1
 `;
 
+/** The directives that have an effect from release 6. */
+const LATER_CONFIGURATION = `aclfile users.acl
+rename-command KEYS names
+databases 32
+client-output-buffer-limit pubsub 8mb 2mb 30
+tcp-keepalive 120
+dbfilename data.rdb
+save 900 1
+logfile redis.log
+pidfile redis.pid
+`;
+
 const redis = (commands: string): Request[] => commands.split('; ').map((command) => ({ redis: command }));
 
 const requests: readonly Request[] = [
@@ -70,6 +82,19 @@ const requests: readonly Request[] = [
   ...redis('GET a; CONFIG GET maxmemory'),
   run('load data.rdb --map-db 0:3', 'code'),
   ...redis('SELECT 3; GET a'),
+  'stop',
+  { write: 'users.acl', text: 'user default on >old >new ~* &* +@all\nuser guest on nopass +ping\n' },
+  { write: 'redis.conf', text: LATER_CONFIGURATION },
+  { start: ['redis.conf'] },
+  ...redis('AUTH guest any; GET a; AUTH old; AUTH new; SELECT 31; SELECT 32; SET a saved; KEYS *; names *'),
+  ...redis(
+    'CONFIG GET dbfilename; CONFIG GET save; CONFIG GET tcp-keepalive; CONFIG GET redisSubscriberBytesMax',
+  ),
+  ...redis(
+    'ACL SETUSER kept on; ACL SAVE; ACL SETUSER lost on; ACL LOAD; ACL DELUSER lost; ACL DELUSER kept',
+  ),
+  ...redis('BGSAVE CANCEL; CONFIG SET acl-pubsub-default allchannels'),
+  'files',
   'stop',
 ];
 

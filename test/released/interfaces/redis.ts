@@ -75,7 +75,7 @@ const formatOf = (reply: Reply): unknown =>
     ? reply.replaceAll(/\d+/g, '0')
     : { [typeOf(reply)]: itemsOf(reply).map(formatOf) };
 
-const comparisons = {
+export const comparisons = {
   format: formatOf,
   set: (reply: Reply) => ({ [typeOf(reply)]: itemsOf(reply).map(textOf).sort() }),
   map: (reply: Reply) => ({ [typeOf(reply)]: Object.fromEntries(pairsOf(reply)) }),

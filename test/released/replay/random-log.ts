@@ -1,5 +1,6 @@
 /** Seeded logs of commands, drawn so that they often reach every limit of the state machine. */
 import { createPrng, type Prng } from '#dist/base/prng.js';
+import { passwordSetOf } from '#dist/common/password-hash.js';
 import { supports } from '#dist/common/releases.js';
 import type { AccessChange } from '#dist/api/access-change.js';
 import { BACKUP_TOPICS } from '#dist/api/backup-notes.js';
@@ -56,7 +57,9 @@ export class RandomLog {
     const prng = createPrng(seed);
     this.#prng = prng;
     this.#twins = twins;
-    this.#redis = twins.release < 3 ? null : new RedisCommands(prng, { memberBytes: prng.below(90) });
+    const ttls = this.#hasRelease6 && { hasShortTtls: seed % 3 === 0 };
+    this.#redis =
+      twins.release < 3 ? null : new RedisCommands(prng, { memberBytes: prng.below(90), ...ttls });
     this.#draws = {
       key: () => this.#pick(KEYS),
       value: () => this.#value(),
@@ -99,6 +102,7 @@ export class RandomLog {
     const prng = this.#prng;
     if (this.#hasRelease4 && prng.chance(0.04)) return encodeCommand(this.#commandOfRelease4());
     if (this.#hasRelease5 && prng.chance(0.06)) return encodeCommand(this.#commandOfRelease5());
+    if (this.#hasRelease6 && prng.chance(0.03)) return encodeCommand(this.#commandOfRelease6());
     if (prng.chance(0.07)) return this.#twins.machine.deadlineCommand(this.#stampMs);
     if (prng.chance(0.01)) return encodeCommand({ command: 'compact', version: this.#version() });
     if (prng.chance(0.05) && this.#lastBatch !== null) return this.#lastBatch;
@@ -184,6 +188,31 @@ export class RandomLog {
     ]);
   }
 
+  get #hasRelease6(): boolean {
+    return supports(this.#twins.release, 'fieldExpiry');
+  }
+
+  #commandOfRelease6(): Command {
+    const bytes = this.#pick([0, 1 + this.#prng.below(300)]);
+    return this.#pick<Command>([
+      { command: 'expire', changeBytesMax: bytes },
+      { command: 'expire', diskLimit: bytes },
+    ]);
+  }
+
+  #changeOfRelease6(): AccessChange {
+    const prng = this.#prng;
+    const rules = ['~a*', '%R~*', '&news', '+@all', '-keys'].filter(() => prng.chance(0.5));
+    const password = passwordSetOf('c2FsdA==', this.#pick(['any', [], ['aGFzaA==', 'b3RoZXI=']] as const));
+    const grants = { read: [], write: [], manage: [], allow: ['slowlog'], rules };
+    return this.#pick<AccessChange>([
+      { action: 'set-quota', prefix: this.#pick(PREFIXES), history: prng.chance(0.3) },
+      { action: 'set-user', user: 'ann', password, rules, isOff: prng.chance(0.3) },
+      { action: 'set-role', role: 'jobs', grants: { ...grants, rename: [['keys', 'list']] } },
+      { action: 'set-settings', settings: { redisDatabases: this.#pick([1, 100, null]), legacyClients: 1 } },
+    ]);
+  }
+
   #batch(): BatchCommand {
     const prng = this.#prng;
     const { machine } = this.#twins;
@@ -219,7 +248,8 @@ export class RandomLog {
     const redis = this.#redis;
     if (redis === null) return null;
     const origin = { user: '', epochMs: EPOCH_MS, isLeader: true };
-    const request = { database: 0, resp: this.#pick([2, 3]), origin };
+    const database = this.#hasRelease6 && this.#prng.chance(0.1) ? 16 : 0;
+    const request = { database, resp: this.#pick([2, 3]), origin };
     if (this.#prng.chance(0.85)) return { ...request, commands: [redis.next()] };
     return { ...request, commands: [...redis.growth().slice(0, 20), redis.next()], watched: [] };
   }
@@ -228,6 +258,7 @@ export class RandomLog {
     const prng = this.#prng;
     if (this.#hasRelease4 && prng.chance(0.25)) return this.#changeOfRelease4();
     if (this.#hasRelease5 && prng.chance(0.3)) return this.#changeOfRelease5();
+    if (this.#hasRelease6 && prng.chance(0.3)) return this.#changeOfRelease6();
     const prefix = this.#pick(PREFIXES);
     return this.#pick<AccessChange | null>([
       { action: 'set-quota', prefix, keys: 1 + prng.below(5) },

@@ -24,6 +24,8 @@ import { setWallClock } from './wall-clock.ts';
 /** A user whose role denies FLUSHALL, and one who has only the backup permission. */
 export const WORKER = { user: 'worker', password: 'worker-password' };
 export const ARCHIVIST = { user: 'archivist', password: 'archivist-password' };
+/** From release 6: a user with two passwords who can only read the keys `*:totals`, and a disabled one with the same passwords. */
+export const ANALYST = { user: 'analyst', disabled: 'former', passwords: ['old-password', 'new-password'] };
 export const IMPORT_TOKEN = 'importer';
 
 /** Longer than every recorded TTL. */
@@ -101,7 +103,9 @@ export async function observeData(client: Client, ports: Ports, probes: Probes):
     .flatMap((user) => user.tokens)
     .filter(({ label }) => label !== null)
     .map(({ id, label, createdAt, lastUsedAt }) => ({ id, label, createdAt, lastUsedAt }));
-  const caches = (await client.quotas.list()).flatMap(({ prefix, eviction }) =>
+  const quotas = await client.quotas.list();
+  const withoutHistory = quotas.flatMap(({ prefix, history }) => (history === false ? [prefix] : []));
+  const caches = quotas.flatMap(({ prefix, eviction }) =>
     eviction === undefined ? [] : { prefix, policy: eviction.policy, evicted: eviction.evicted },
   );
   using redis = new RedisConnection(ports.redis);
@@ -109,9 +113,14 @@ export async function observeData(client: Client, ports: Ports, probes: Probes):
     ...copied,
     ...(tokens.length > 0 && { tokens }),
     ...(caches.length > 0 && { caches }),
+    ...(withoutHistory.length > 0 && { withoutHistory }),
     settings: Object.fromEntries(settings.map(({ name, value }) => [name, value])),
-    users: users.map(({ name, roles }) => ({ name, roles })),
-    roles: roles.map(({ name, write, backup = false, deny = [] }) => ({ name, write, backup, deny })),
+    users: users.map(({ name, roles, isOff }) => ({ name, roles, ...(isOff === true && { isOff }) })),
+    roles: roles.map(({ name, write, backup = false, deny = [], allow = [], rules = [] }) => ({
+      ...{ name, write, backup, deny },
+      ...(allow.length > 0 && { allow }),
+      ...(rules.length > 0 && { rules }),
+    })),
     imports: { following, switched, checkpoint },
     keyspace: textOf(await redis.ask('INFO', 'keyspace')).match(/db\d+:keys=\d+,expires=\d+/g),
     reads: await observeReads(client, probes.reads),
@@ -128,6 +137,8 @@ function observeStatus(cluster: ServedFolders): object {
     backupSchedule: { takenAtMs, everyMs },
     ...(status.backupReport && { backupReport: status.backupReport }),
     ...(status.restoredFrom && { restoredFrom: status.restoredFrom }),
+    ...(status.redisFlushes && { redisFlushes: status.redisFlushes }),
+    ...(status.importer && { importer: { state: status.importer.state, fault: status.importer.fault } }),
     hasContinuousBackup: typeof status.backupLagMs === 'number',
   };
 }
@@ -175,11 +186,22 @@ async function checkRoles(cluster: ServedFolders, directory: string): Promise<vo
   using redis = new RedisConnection(ports.redis);
   assert.equal(await redis.ask('AUTH', WORKER.user, WORKER.password), '+OK');
   assert.deepEqual([await redis.ask('DEL', 'none'), await redis.ask('FLUSHALL')], [':0', '-NOPERM']);
+  if ((await admin.access.list()).users.some(({ name }) => name === ANALYST.user)) await checkRules(redis);
   const env = { KVRAFT_USER: ARCHIVIST.user, KVRAFT_PASSWORD: ARCHIVIST.password };
   const servers = ['--servers', `127.0.0.1:${ports.client}`, '--timeout', '60s'];
   const { code, stderr } = await kvraftIn({ env }, 'backup', join(directory, BACKUP_FILE), ...servers);
   assert.equal(code, 0, stderr);
   await admin.access.disable();
+}
+
+async function checkRules(redis: RedisConnection): Promise<void> {
+  for (const password of ANALYST.passwords) {
+    assert.equal(await redis.ask('AUTH', ANALYST.disabled, password), '-WRONGPASS');
+    assert.equal(await redis.ask('AUTH', ANALYST.user, password), '+OK');
+  }
+  assert.equal(await redis.ask('GET', 'none:totals'), '$-1');
+  assert.equal(await redis.ask('GET', 'none'), '-NOPERM');
+  assert.equal(await redis.ask('SET', 'none:totals', 1), '-NOPERM');
 }
 
 async function succeed(cluster: ServedFolders, ...args: string[]): Promise<void> {

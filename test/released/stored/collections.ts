@@ -13,7 +13,7 @@ import { base64 } from '../interfaces/etcd.ts';
 import { itemsOf, RedisConnection, textOf } from '../interfaces/redis-connection.ts';
 import { BACKUP_FILE, checkReplay, observeChanges } from './features.ts';
 import { describeEntries } from './files.ts';
-import { describeRedis, rewriteCollections } from './redis-keys.ts';
+import { describeRedis, LIBRARY, rewriteCollections } from './redis-keys.ts';
 import { ServedFolders, type Ports, type SavedConfig } from './served.ts';
 import { setWallClock } from './wall-clock.ts';
 
@@ -40,7 +40,7 @@ export interface SavedCollections {
 
 /** The contents of a backup and of an export of the same cluster. */
 export interface SavedCopies {
-  readonly copied: object;
+  readonly copied: { readonly redis: object };
 }
 
 /** Returns the JSON response of an HTTP or etcd port. A call with a body is a POST. */
@@ -134,6 +134,10 @@ export async function checkCopies(unpacked: () => string, { copied }: SavedCopie
     const { code, stderr } = await kvraft(command, join(directory, file), ...options);
     assert.equal(code, 0, stderr);
     await using client = await cluster.client(ports.client);
-    assert.deepEqual(await observeCopied(client, ports), copied);
+    // An export in JSON Lines has only keys.
+    const redis = Object.entries(copied.redis).filter(
+      ([name]) => file === BACKUP_FILE || !name.startsWith(LIBRARY),
+    );
+    assert.deepEqual(await observeCopied(client, ports), { ...copied, redis: Object.fromEntries(redis) });
   }
 }

@@ -11,7 +11,13 @@ import { sha256, shown } from './shown.ts';
 
 /** The databases that are compared. */
 export const DATABASES = [0, 15];
+/** From release 6, this one is compared too if the cluster has it. */
+export const FURTHER_DATABASE = 100;
+/** Precedes the name of a library in a description. */
+export const LIBRARY = 'library ';
 const DAY_MS = 86_400_000;
+/** A server in another process runs at today's time, so its data can only have TTLs that stay above this. */
+const FIELD_DAYS_MAX = 365;
 const ALL = 100_000;
 /** Longer names are abbreviated. */
 const NAME_CHARS_MAX = 300;
@@ -30,7 +36,13 @@ const readers: Readonly<Record<string, Reader>> = {
   string: (redis, key) => redis.ask('GET', key),
   async hash(redis, key) {
     const fields = textsOf(await redis.ask('HKEYS', key)).sort();
-    return [fields, await redis.ask('HMGET', key, ...fields)];
+    const parts = [fields, await redis.ask('HMGET', key, ...fields)];
+    // A cluster before release 6 returns an error.
+    const ttls = await redis.ask('HPTTL', key, 'FIELDS', fields.length, ...fields);
+    const days = (typeof ttls === 'string' ? [] : textsOf(ttls).map(Number)).map((ms) =>
+      ms < 0 ? null : Math.min(Math.round(ms / DAY_MS), FIELD_DAYS_MAX),
+    );
+    return days.some((each) => each !== null) ? [...parts, days] : parts;
   },
   async list(redis, key) {
     const items = itemsOf(await redis.ask('LRANGE', key, 0, -1));
@@ -70,15 +82,15 @@ const readers: Readonly<Record<string, Reader>> = {
 
 /** Yields each key with its database selected. */
 async function* keysOf(redis: RedisConnection): AsyncGenerator<{ db: number; key: string; type: string }> {
-  for (const db of DATABASES) {
-    await redis.ask('SELECT', db);
+  for (const db of [FURTHER_DATABASE, ...DATABASES]) {
+    if ((await redis.ask('SELECT', db)) !== '+OK' && db === FURTHER_DATABASE) continue;
     const keys = textsOf(await redis.ask('KEYS', '*')).sort();
     assert.equal(await redis.ask('DBSIZE'), `:${keys.length}`);
     for (const key of keys) yield { db, key, type: textOf(await redis.ask('TYPE', key)) };
   }
 }
 
-/** The type, the TTL in days and the contents of each key. */
+/** The type, the TTL in days and the contents of each key, and the libraries of functions. */
 export async function describeRedis(redis: RedisConnection): Promise<object> {
   const described: Record<string, object> = {};
   for await (const { db, key, type } of keysOf(redis)) {
@@ -86,6 +98,12 @@ export async function describeRedis(redis: RedisConnection): Promise<object> {
     const contents = shown(Buffer.from(JSON.stringify(await readers[type]?.(redis, key))));
     const name = key.length > NAME_CHARS_MAX ? `${key.slice(0, 30)}… ${sha256(key)}` : key;
     described[`${db}/${name}`] = { type, days: ttlMs < 0 ? null : Math.round(ttlMs / DAY_MS), contents };
+  }
+  const libraries = await redis.ask('FUNCTION', 'LIST', 'WITHCODE');
+  for (const library of typeof libraries === 'string' ? [] : itemsOf(libraries)) {
+    const [name, code] = pick(library, 'library_name', 'library_code').map((each) => textOf(each as Reply));
+    // Each recorded library has a function with its name.
+    described[`${LIBRARY}${name}`] = { code, result: await redis.ask('FCALL_RO', name ?? '', 0, 'argument') };
   }
   return described;
 }

@@ -1,12 +1,13 @@
-/** Checks the directory of a `kvraft redis-server`, which has Redis's files and kvraft's newer data. From release 5. */
+/** Checks the directories of `kvraft redis-server`, which have Redis's files and kvraft's newer data. From release 5. */
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import type { StatusRow } from '#dist/server/status/status.js';
 import { kvraftIn, Program } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
-import { executableOf, until } from '../../support/processes.ts';
+import { executableOf, STEADY, until } from '../../support/processes.ts';
 import { root } from '../../support/root.ts';
-import { RedisConnection } from '../interfaces/redis-connection.ts';
+import { RedisConnection, type Reply } from '../interfaces/redis-connection.ts';
 import { describeRedis } from './redis-keys.ts';
 
 const START_MS_MAX = 120_000;
@@ -17,7 +18,16 @@ export interface SavedVolume {
   readonly volume: object;
 }
 
+/** The volumes of a primary and its replicas, in the directories `MEMBERS`. From release 6. */
+export interface SavedReplicaSet {
+  readonly members: object;
+  readonly keys: object;
+}
+
+export const MEMBERS = ['primary', 'first-replica', 'second-replica'];
+
 export interface RedisServer extends AsyncDisposable {
+  readonly port: number;
   readonly redis: RedisConnection;
   /** Returns the exit code. */
   stop(): Promise<number | null>;
@@ -28,10 +38,11 @@ export async function startRedisServer(
   build: string,
   cwd: string,
   args: readonly string[],
+  env: Readonly<Record<string, string>> = {},
 ): Promise<RedisServer> {
   const [port = 0] = await freePorts(1);
   const words = ['redis-server', ...args, '--bind', '127.0.0.1', '--port', `${port}`];
-  const server = new Program(executableOf(build), words, { cwd });
+  const server = new Program(executableOf(build), words, { cwd, env });
   const isReady = async (): Promise<boolean> => {
     assert.equal(server.process.exitCode, null, server.stderr);
     return server.stderr.includes('Ready to accept connections');
@@ -46,7 +57,7 @@ export async function startRedisServer(
     server.process.kill('SIGTERM');
     return (await server.ended()).code;
   };
-  return { redis, stop, [Symbol.asyncDispose]: async () => void (await stop()) };
+  return { port, redis, stop, [Symbol.asyncDispose]: async () => void (await stop()) };
 }
 
 /** The server must keep its own data instead of loading Redis's older files, and a write-back must bring those up to date. */
@@ -65,3 +76,69 @@ export async function checkVolume(cwd: string, { flags, volume }: SavedVolume): 
   await using server = await startRedisServer(root, cwd, flags);
   assert.deepEqual(await describeRedis(server.redis), volume);
 }
+
+/** Repeats a command until its reply matches. Each attempt has its own connection, because a replica closes them when it joins. */
+export function untilReply(
+  port: number,
+  commands: readonly (readonly string[])[],
+  wanted: RegExp,
+): Promise<Reply> {
+  const attempt = async (): Promise<Reply | false> => {
+    using redis = new RedisConnection(port);
+    let reply: Reply = '';
+    for (const words of commands) reply = await redis.ask(...words);
+    return wanted.test(JSON.stringify(reply)) && reply;
+  };
+  return until(
+    `${commands.at(-1)?.join(' ')} returns ${wanted}`,
+    () => attempt().catch(() => false as const),
+    START_MS_MAX,
+  );
+}
+
+/** Keeps a busy machine from causing an election. */
+export const STEADY_VARIABLES = { KVRAFT_ELECTION_TIMEOUT_MS: `${STEADY.electionTimeoutMs}` };
+
+/** Runs the `MEMBERS` in a directory, on new ports. `use` gets those once each server accepts writes. */
+export async function withReplicaSet<T>(
+  cwd: string,
+  use: (ports: readonly number[]) => Promise<T>,
+): Promise<T> {
+  const servers: RedisServer[] = [];
+  try {
+    for (const name of MEMBERS) {
+      const flags = servers.slice(0, 1).flatMap(({ port }) => ['--replicaof', '127.0.0.1', `${port}`]);
+      servers.push(await startRedisServer(root, join(cwd, name), flags, STEADY_VARIABLES));
+    }
+    for (const { port } of servers) await untilReply(port, [['DEL', 'none']], /:0/);
+    return await use(servers.map(({ port }) => port));
+  } finally {
+    await Promise.all(servers.map((server) => server.stop()));
+  }
+}
+
+/** The cluster and its members, once all of them vote. A server that has lost its data would return as another member. */
+export const describeMembers = (cwd: string): Promise<object> =>
+  until(
+    'all servers vote',
+    async () => {
+      const { stdout } = await kvraftIn({ cwd: join(cwd, 'primary') }, 'status', '--json');
+      const { servers = [] } = JSON.parse(stdout || '{}') as { servers?: StatusRow[] };
+      const voters = servers.flatMap((row) =>
+        row.up && row.voters.length === MEMBERS.length
+          ? { id: row.id, clusterId: row.clusterId, voters: row.voters, members: row.members }
+          : [],
+      );
+      return voters.length === MEMBERS.length && voters.toSorted((a, b) => a.id - b.id);
+    },
+    START_MS_MAX,
+  );
+
+export const checkReplicaSet = (cwd: string, { members, keys }: SavedReplicaSet): Promise<void> =>
+  withReplicaSet(cwd, async (ports) => {
+    assert.deepEqual(await describeMembers(cwd), members);
+    for (const port of ports) {
+      using redis = new RedisConnection(port);
+      assert.deepEqual(await describeRedis(redis), keys);
+    }
+  });

@@ -16,7 +16,7 @@ import { readFolders } from './folders.ts';
 import type { KeyState } from './keys.ts';
 import { Ledger } from './ledger.ts';
 import { entriesAfterGaps } from './log-gaps.ts';
-import { checkVolume } from './redis-volume.ts';
+import { checkReplicaSet, checkVolume } from './redis-volume.ts';
 import type { Saved, SavedFolders } from './saved.ts';
 import { ServedFolders } from './served.ts';
 import { kvraft } from '../../support/command.ts';
@@ -58,6 +58,7 @@ export function testStoredData(release: string, includes = (name: string) => !is
       else if ('examined' in saved) assert.deepEqual(await examine(unpacked, saved), saved.examined);
       else if ('points' in saved) await checkBackups(unpacked(), saved);
       else if ('volume' in saved) await checkVolume(unpacked(), saved);
+      else if ('members' in saved) await checkReplicaSet(unpacked(), saved);
       else await checkFolders(unpacked, saved);
     });
   }

@@ -3,7 +3,7 @@ import type { SavedState } from './cluster-state.ts';
 import type { SavedCollections, SavedCopies } from './collections.ts';
 import type { SavedBackup, SavedFeatures } from './features.ts';
 import type { ClusterContents } from './folders.ts';
-import type { SavedVolume } from './redis-volume.ts';
+import type { SavedReplicaSet, SavedVolume } from './redis-volume.ts';
 import type { SavedConfig } from './served.ts';
 
 interface About {
@@ -28,6 +28,7 @@ export type Saved =
         | SavedState
         | SavedBackups
         | SavedVolume
+        | SavedReplicaSet
         | { readonly entries: object }
         | { readonly histories: object }
       ));

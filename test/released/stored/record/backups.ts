@@ -10,6 +10,7 @@ import { sendRedis, type Probes } from '../cluster-state.ts';
 import { addKeys, addRoles, completeImport, joinProbes } from './cluster-state.ts';
 import { clientOf, runAllCommands, startOne } from './collections.ts';
 import { inFolder } from './files.ts';
+import { addRedisState, addRuleUsers } from './redis-state.ts';
 import { saveJson } from './save.ts';
 
 const [PLAIN, ENCRYPTED, FILE, KEY] = ['continuous', 'encrypted', 'backup.kvb.age', 'key.txt'];
@@ -37,8 +38,13 @@ export async function recordBackups(file: string): Promise<void> {
     };
     writeFileSync(join(folder, KEY), `${identity}\n`);
     await addRoles(client);
+    await addRuleUsers(ports);
     await client.settings.set('redisWorkMsBase', 700);
-    const inSnapshot = joinProbes(await completeImport(client), await addKeys(client, ports, 'snapshot/'));
+    const inSnapshot = joinProbes(
+      await completeImport(client),
+      await addKeys(client, ports, 'snapshot/'),
+      await addRedisState(client, ports, 'snapshot'),
+    );
     for (const name of [PLAIN, ENCRYPTED]) mkdirSync(join(folder, name));
     const commands = [
       startBackup(cluster, join(folder, PLAIN)),
@@ -47,14 +53,22 @@ export async function recordBackups(file: string): Promise<void> {
     await stored();
 
     await client.settings.set('etcdTransactionOpsMax', 256);
-    const probes = joinProbes(inSnapshot, await addKeys(client, ports, 'logged/'));
+    const probes = joinProbes(
+      inSnapshot,
+      await addRedisState(client, ports, 'logged'),
+      await addKeys(client, ports, 'logged/'),
+    );
     // The next write follows at once, so that this version is in the middle of a segment.
     await addPoint(probes, [PLAIN, '--to', `${(await client.status()).version}`]);
 
     await runAllCommands(ports);
+    // While a quota turns the history off, the compaction would erase the log.
+    const quotas = await client.quotas.list();
+    for (const { prefix } of quotas) await client.quotas.remove(prefix);
     // The cluster keeps its log for only one location, so a compaction could overtake the other.
     await stored();
     await succeeds('compact', '--yes', '--config', cluster.configFile);
+    for (const { prefix } of quotas) await client.quotas.set(prefix, { history: false });
     await client.put('before the mistake', 'a');
     const timeMs = Date.now() + MARGIN_MS;
     await succeeds('backup', join(folder, FILE), ...encryption, '--config', cluster.configFile);

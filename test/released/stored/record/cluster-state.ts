@@ -110,7 +110,7 @@ export async function addRoles(client: Client): Promise<void> {
 }
 
 /** Sends what `kvraft import redis --follow` does: a key that expires, a key that is overdue, one that stays, and a checkpoint. */
-async function importKeys(client: Client, database: number, prefix: string): Promise<Probes> {
+export async function importKeys(client: Client, database: number, prefix: string): Promise<Probes> {
   const begin = [IMPORT.begin, IMPORT_TOKEN, `${database}`];
   await until('the import has begun', async () => (await sendRedis(client, 0, [begin]))[0] !== null);
   const position = { runId: 'run', replicationId: 'replication', offset: await versionOf(client) };

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { connect, type Client } from 'kvraft';
+import { connect, type Client, type Credentials } from 'kvraft';
 import { kvraft } from '../../../support/command.ts';
 import { freePorts } from '../../../support/ports.ts';
 import { PrimaryBackupCluster } from '../../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../../support/processes.ts';
 import { base64 } from '../../interfaces/etcd.ts';
-import { dataCalls, wordsOf } from '../../interfaces/redis-commands.ts';
+import { dataCalls, newerDataCalls, wordsOf } from '../../interfaces/redis-commands.ts';
 import { RedisConnection } from '../../interfaces/redis-connection.ts';
 import {
   etcdRange,
@@ -21,7 +21,7 @@ import {
 import { BACKUP_FILE } from '../features.ts';
 import type { Ports } from '../served.ts';
 import { inFolder } from './files.ts';
-import { putLaterRedisKeys, putRedisKeys, putScripts, run } from './redis-keys.ts';
+import { putFieldsAndLibrary, putLaterRedisKeys, putRedisKeys, putScripts, run } from './redis-keys.ts';
 import { LONG_MS, packWithLog, savedConfig, saveCluster, saveJson, stateStored } from './save.ts';
 
 const MIB = 1024 * 1024;
@@ -54,8 +54,8 @@ export class Listeners {
   }
 }
 
-export const clientOf = ({ client }: Ports): Promise<Client> =>
-  connect({ servers: `127.0.0.1:${client}`, name: 'recorder', timeout: 60_000 });
+export const clientOf = ({ client }: Ports, credentials: Credentials | null = null): Promise<Client> =>
+  connect({ servers: `127.0.0.1:${client}`, name: 'recorder', timeout: 60_000, ...credentials });
 
 /** Calls the etcd gateway, and returns the revision of the response. */
 const callEtcd = async ({ etcd }: Ports, method: string, body: object = {}): Promise<number> =>
@@ -108,6 +108,7 @@ async function addPhase(client: Client, ports: Ports, prefix: string): Promise<P
   using redis = new RedisConnection(ports.redis);
   await putRedisKeys(redis, prefix);
   await putLaterRedisKeys(redis, prefix);
+  await putFieldsAndLibrary(redis, prefix);
   const scripts = await putScripts(redis, prefix);
   await client.put(`${prefix}values/replaced`, large('third'));
   await client.put(`${prefix}values/deleted`, large('again'));
@@ -129,7 +130,7 @@ async function addPhase(client: Client, ports: Ports, prefix: string): Promise<P
 export async function runAllCommands(ports: Ports): Promise<void> {
   using redis = new RedisConnection(ports.redis);
   await run(redis, 'SELECT', 2);
-  for (const { command } of dataCalls) await redis.ask(...wordsOf(command));
+  for (const { command } of [...dataCalls, ...newerDataCalls]) await redis.ask(...wordsOf(command));
 }
 
 /** The first phase is in a checkpoint. The servers are killed before they checkpoint the second. */

@@ -26,14 +26,10 @@ import { recordFlushBegun, recordFlushedKeys, recordFlushHalfDone } from './flus
 import { recordBoundedReplies, recordLargeReply } from './large-reply.ts';
 import { recordLibrary } from './library.ts';
 import { recordLogGaps } from './log-gaps.ts';
-import {
-  recordClockSetback,
-  recordOperations,
-  recordRedisVolume,
-  recordSharedLocation,
-  recordSkipBegun,
-} from './operations.ts';
+import { recordClockSetback, recordOperations, recordSharedLocation, recordSkipBegun } from './operations.ts';
 import { recordPrimaryBackup } from './primary-backup.ts';
+import { recordRedisState } from './redis-state.ts';
+import { recordRedisVolume, recordReplicaSet } from './redis-volumes.ts';
 import { recordSnapshotHalfReceived, recordSnapshotSwitched } from './snapshots.ts';
 
 /** The recordings, by the base name of their files. */
@@ -65,6 +61,8 @@ const recordings: Readonly<Record<string, (file: string) => Promise<void>>> = {
   'log-gaps': recordLogGaps,
   'shared-location': recordSharedLocation,
   'redis-volume': recordRedisVolume,
+  'redis-state': recordRedisState,
+  'replica-set': recordReplicaSet,
   library: recordLibrary,
   export: recordExport,
   histories: recordHistories,

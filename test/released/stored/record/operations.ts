@@ -1,6 +1,6 @@
 /** Records the kinds of state that release 5 added. */
 import assert from 'node:assert/strict';
-import { mkdirSync, rmSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type Client } from 'kvraft';
 import { parseReply } from '#dist/api/rpc/rpc-replies.js';
@@ -15,17 +15,13 @@ import {
   withBug,
 } from '../../../support/faults/fatal-requests.ts';
 import { until, type ProcessCluster } from '../../../support/processes.ts';
-import { root } from '../../../support/root.ts';
 import { pack } from '../archive.ts';
 import { listClusters, observeRestored, type RestorePoint } from '../backups.ts';
 import { observeData, sendRedis, type Probes } from '../cluster-state.ts';
-import { describeRedis } from '../redis-keys.ts';
-import { startRedisServer } from '../redis-volume.ts';
 import type { Ports } from '../served.ts';
 import { addRoles, describe, joinProbes, NO_PROBES } from './cluster-state.ts';
 import { clientOf, startOne } from './collections.ts';
 import { inFolder } from './files.ts';
-import { run } from './redis-keys.ts';
 import { LONG_MS, packWithLog, saveJson, stateStored } from './save.ts';
 
 const preload = (name: string): string => `--import=${new URL(name, import.meta.url).href}`;
@@ -213,22 +209,5 @@ export async function recordSharedLocation(file: string): Promise<void> {
     const shared = { location, listing: await listClusters(folder, location) };
     const about = 'The backups of a cluster, and of a restored copy that has run beside it, in one location.';
     await saveJson(file, { about, recordedAtMs: Date.now(), points, shared });
-  });
-}
-
-export async function recordRedisVolume(file: string): Promise<void> {
-  const flags = ['--dbfilename', 'data.rdb', '--maxmemory', '10mb', '--maxmemory-policy', 'allkeys-lru'];
-  await inFolder(file, async (folder) => {
-    {
-      await using server = await startRedisServer(root, folder, flags);
-      await run(server.redis, 'MSET', 'loaded', 'a', 'replaced', 'a');
-      await run(server.redis, 'RPUSH', 'list', 'a', 'b');
-      await run(server.redis, 'SAVE');
-    }
-    rmSync(join(folder, 'kvraft'), { recursive: true });
-    await using server = await startRedisServer(root, folder, flags);
-    await run(server.redis, 'SET', 'replaced', 'after the load');
-    const about = "The directory of `kvraft redis-server`, with a write that Redis's snapshot lacks.";
-    await saveJson(file, { about, flags, volume: await describeRedis(server.redis) });
   });
 }

@@ -67,7 +67,28 @@ export async function putLaterRedisKeys(redis: RedisConnection, prefix: string):
   await run(redis, 'RESTORE', `${prefix}restored`, 0, await run(redis, 'DUMP', `${prefix}places`));
 }
 
-async function putCollections(
+/** Writes the kinds of data that release 6 added: hashes whose fields expire at this time, and a library of functions. */
+export async function putFieldsAndLibrary(
+  redis: RedisConnection,
+  prefix: string,
+  timeMs = Date.now() + LONG_MS,
+): Promise<void> {
+  const name = `library_${prefix.replaceAll(/\W/g, '')}`;
+  const callback = `function(_, args) return {'${name}', args[1]} end`;
+  const code = `redis.register_function{function_name = '${name}', flags = {'no-writes'}, callback = ${callback}}`;
+  const fields = Array.from({ length: LARGE }, (_, i) => `field ${i}`);
+  const expiring = fields.filter((_, i) => i % 3 === 0);
+  const commands: readonly Words[] = [
+    ['SELECT', 0],
+    ['HSETEX', `${prefix}all fields expire`, 'PX', timeMs - Date.now(), 'FIELDS', 2, 'a', 1, 'b', 2],
+    ['HSET', `${prefix}some fields expire`, ...fields.flatMap((field) => [field, field])],
+    ['HPEXPIREAT', `${prefix}some fields expire`, timeMs, 'FIELDS', expiring.length, ...expiring],
+    ['FUNCTION', 'LOAD', `#!lua name=${name}\n${code}`],
+  ];
+  for (const words of commands) await run(redis, ...words);
+}
+
+export async function putCollections(
   redis: RedisConnection,
   prefix: string,
   elements: readonly string[],
