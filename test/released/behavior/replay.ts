@@ -51,11 +51,12 @@ const LARGE_LOGS = [
   'requests that exceed the memory of the smallest member',
 ];
 
-/** The quick tier has the logs of the newest release but the large ones, and every command of each earlier release. */
-const tierOf = (release: number, name: string): 'quick' | 'slow' =>
-  (behaviorRecords.has(release + 1) ? name.endsWith('with small collections') : !LARGE_LOGS.includes(name))
-    ? 'quick'
-    : 'slow';
+/** The quick tier has the logs of the newest release but the large ones, and every command of the previous release and of the first. */
+function tierOf(release: number, name: string): 'quick' | 'slow' {
+  if (!behaviorRecords.has(release + 1)) return LARGE_LOGS.includes(name) ? 'slow' : 'quick';
+  const isBetween = behaviorRecords.has(release - 1) && behaviorRecords.has(release + 2);
+  return !isBetween && name.endsWith('with small collections') ? 'quick' : 'slow';
+}
 
 export function testLogs(tier: 'quick' | 'slow'): void {
   for (const [release, { logs }] of behaviorRecords)
