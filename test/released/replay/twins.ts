@@ -85,6 +85,9 @@ export class Twins {
       this.seen.add(reply.status);
     }
     this.#compare(prefixRange(namespaces.record));
+    // After a TTL is extended, a running machine can keep its earlier deadline.
+    const [today, old] = [this.#today, this.#old].map(({ machine }) => machine.nextDeadlineMs() ?? Infinity);
+    assert.ok(today! <= old!, `the next deadline is ${today}, but was ${old}`);
     assert.deepEqual(deadlineOf(this.#today, stampMs), deadlineOf(this.#old, stampMs));
     return reply;
   }
@@ -103,12 +106,12 @@ export class Twins {
     this.save();
     this.#old = this.#released.open(this.#options, this.#old.storage);
     this.#today = open(this.#options, this.#today.storage);
+    assert.equal(this.machine.nextDeadlineMs(), this.#old.machine.nextDeadlineMs());
   }
 
   #compare(range: { start: string; end: string }): void {
     assert.deepEqual(entriesOf(this.#today, range), entriesOf(this.#old, range));
     assert.equal(this.machine.stateHash(), this.#old.machine.stateHash());
-    assert.equal(this.machine.nextDeadlineMs(), this.#old.machine.nextDeadlineMs());
   }
 
   /** Records the statuses, and checks that each transaction's result object matches its encoding. */
