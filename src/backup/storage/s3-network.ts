@@ -1,4 +1,5 @@
 /** How requests reach S3: through the proxy, and with the CAs, that the variables of the AWS CLI select. */
+import { once } from 'node:events';
 import { Agent as HttpAgent, type ClientRequest } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import type { Socket } from 'node:net';
@@ -103,8 +104,15 @@ class Tunnel extends HttpsProxyAgent<string> {
     let status = 0;
     request.once('proxyConnect', ({ statusCode }: { statusCode: number }) => (status = statusCode));
     const socket = await super.connect(request, options);
-    if (status === 200) return socket;
+    if (status === 200) return afterHandshake(socket);
     socket.destroy();
     throw new Error(`the connection to ${options.host} was refused with HTTP ${status}`);
   }
+}
+
+/** Node.js 26 rejects a socket that has unread bytes when a request gets it, and a nearby server's handshake can be that fast. */
+async function afterHandshake(socket: Socket): Promise<Socket> {
+  const giveUp = (): void => void socket.destroy(new Error('the TLS handshake has timed out'));
+  await once(socket.once('timeout', giveUp), 'secureConnect');
+  return socket.off('timeout', giveUp);
 }
