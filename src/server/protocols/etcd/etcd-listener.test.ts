@@ -8,11 +8,11 @@ import { text as textOf } from 'node:stream/consumers';
 import { after, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls, type ConnectionOptions, type TLSSocket } from 'node:tls';
-import { generate } from 'selfsigned';
 import { WebSocket, type ClientOptions } from 'ws';
 import { silentLogger } from '../../../base/logger.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
 import { Admission } from '../../listeners/admission.ts';
+import { selfSignedRsa } from '#test/support/common/tls/authority.js';
 import { bothWays as test, threadsOfTest } from '#test/support/server/listeners/threads/both-ways.js';
 import { TlsAcceptor } from '../../listeners/tls-acceptor.ts';
 import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
@@ -26,17 +26,14 @@ import { frameType, FrameWriter, PREFACE } from './wire/http2-frames.ts';
 const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 after(() => rmSync(directory, { recursive: true, force: true }));
 // HTTP/2's mandatory cipher suite needs an RSA key.
-const rsa = await generate([{ name: 'commonName', value: 'kv.example' }], {
-  keySize: 2_048,
-  algorithm: 'sha256',
-});
+const rsa = await selfSignedRsa('kv.example');
 const files = {
   ca: join(directory, 'cert.pem'),
   cert: join(directory, 'cert.pem'),
   key: join(directory, 'key.pem'),
 };
 writeFileSync(files.cert, rsa.cert);
-writeFileSync(files.key, rsa.private);
+writeFileSync(files.key, rsa.key);
 const keys = await openTls(files);
 
 async function open(t: TestContext, { store = openStore(), withTls = false } = {}) {
