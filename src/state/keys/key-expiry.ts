@@ -29,7 +29,7 @@ const FIELD_INDEXES: readonly StateKey[] = BASES.map((base) => namespaces.fieldE
 export const EXPIRY_INDEXES: readonly StateKey[] = [...EXPIRY_NAMESPACES, ...FIELD_INDEXES];
 
 /** The time bases of Redis keys. An import lists its keys by their entries, so those are never postponed. */
-const POSTPONING_BASES = [timeBase.elapsed, timeBase.wall] as const;
+const POSTPONING_BASES: readonly TimeBase[] = [timeBase.elapsed, timeBase.wall];
 /** A later entry can wait for the next checkpoint, which moves it in small steps, without coming due. */
 const POSTPONED_AHEAD_MS_MIN = 3 * 60_000;
 /** A backup, or a change of the cluster's clock, moves this many entries at once. */
@@ -197,7 +197,7 @@ export class KeyExpiry extends TimeIndexes {
   #canWait(old: Uint8Array): boolean {
     const base = recordTimeBase(old);
     const aheadMs = storedExpiryMs(old) - this.#stampMs - this.clock.offsets[base];
-    return (base === timeBase.elapsed || base === timeBase.wall) && aheadMs >= POSTPONED_AHEAD_MS_MIN;
+    return POSTPONING_BASES.includes(base) && aheadMs >= POSTPONED_AHEAD_MS_MIN;
   }
 
   #replaceEntries(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): boolean {
