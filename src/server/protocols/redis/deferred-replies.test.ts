@@ -4,6 +4,7 @@ import { redisStage } from '#test/support/server/protocols/redis/redis.js';
 import { Deadlines } from '../../../replication/replica/time/log-time.ts';
 import { SocketStream } from '../../listeners/socket-stream.ts';
 import { Service } from '../../service/service.ts';
+import { Pipeline } from './pipeline.ts';
 
 test('the reply to a read waits for the other reads, unless it is large or the client caches it', async (t) => {
   const redis = await (await redisStage(t)).open();
@@ -41,7 +42,12 @@ test('a sole voter answers a lone read without a barrier, but only the first gro
   const atOnce = t.mock.method(Service.prototype, 'readAtOnce').mock;
   await redis.expect(['GET k', '$1 v'], ['STRLEN k', ':1']);
   assert.equal(barriers.callCount(), 0);
-  atOnce.resetCalls();
-  await redis.expect(['GET k', '$1 v'], ['CLIENT GETNAME', '$-1'], ['GET k', '$1 v']);
+  // If its first group is slow, a pipeline yields, and the second group is then the first of a later turn.
+  const yields = t.mock.method(Pipeline.prototype, 'yield').mock;
+  do {
+    atOnce.resetCalls();
+    yields.resetCalls();
+    await redis.expect(['GET k', '$1 v'], ['CLIENT GETNAME', '$-1'], ['GET k', '$1 v']);
+  } while (yields.callCount() > 0);
   assert.equal(atOnce.callCount(), 1);
 });
