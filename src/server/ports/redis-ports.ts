@@ -117,7 +117,7 @@ export class RedisPorts implements Listener {
   readonly #divert: Divert = (socket, first) => {
     if (this.#parts.adopt(socket, first)) return true;
     const isClosed = this.#context.service.gate.isClosed && !this.#parts.snapshots.isLoading;
-    if (isClosed) refuseSocket(socket, `-${LOADING_CLUSTER}\r\n`);
+    if (isClosed) refuseSocket(socket, `-${LOADING_CLUSTER}\r\n`, this.#context.clock);
     return isClosed;
   };
 
