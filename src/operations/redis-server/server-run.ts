@@ -283,8 +283,10 @@ export async function startRun(parts: RunParts): Promise<Run> {
   };
   const prepare = async (): Promise<void> => {
     await (plan?.file == null ? serveExisting() : loadFile(plan.file, plan));
-    if (settings.isMemoryOnly) warnOfDisk(volume, server, logger);
-    warnOfOutputLimits(settings, server, logger);
+    replicas.whenJoined(() => {
+      if (settings.isMemoryOnly) warnOfDisk(volume, server, logger);
+      warnOfOutputLimits(settings, server, logger);
+    });
     logReady(settings, logger);
     replicas.start(isAlone ? null : configure);
   };

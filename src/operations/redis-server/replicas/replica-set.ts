@@ -58,6 +58,7 @@ export class ReplicaSet implements Replication {
   #hasChangedFiles: boolean;
   #isEnlisting = false;
   #isOutageLogged = false;
+  #onJoined = (): void => undefined;
 
   constructor(parts: ReplicaSetParts) {
     const { server, configured, translation } = parts;
@@ -129,6 +130,12 @@ export class ReplicaSet implements Replication {
     this.delay = pause(claimDelayMs(performance.now()), { ref: false }).then(() => void (this.delay = null));
   }
 
+  /** Calls back once the server has the state of its cluster, which includes the cluster version. */
+  whenJoined(callback: () => void): void {
+    if (this.#member.record.stage === 'joining') this.#onJoined = callback;
+    else callback();
+  }
+
   /** `configure` gives the cluster this server's users and settings. It is null if they are applied already. */
   start(configure: (() => Promise<void>) | null): void {
     const { signal } = this.#member.ended;
@@ -196,6 +203,7 @@ export class ReplicaSet implements Replication {
       const done = { joins: undefined, addresses: undefined, invitation: undefined, follows: undefined };
       volume.updateMember({ ...done, stage: 'member' });
       logger.info({}, `this server has the data of its cluster, and is server ${serverId}`);
+      this.#onJoined();
     } else if (this.#member.leaderlessMs > UNHEARD_MS_MAX) this.#member.startOver(true, {});
   }
 
