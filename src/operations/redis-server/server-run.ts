@@ -300,9 +300,13 @@ export async function startRun(parts: RunParts): Promise<Run> {
       const earlier = volume.isLoaded
         ? " kvraft's earlier data is back in place: to keep it, move those files away."
         : '';
+      const space =
+        error.code === 'NO_SPACE'
+          ? `\nThe incomplete load has been removed. Give ${volume.directory} free space for at least twice the memory that Redis uses for the data.`
+          : '';
       throw new KvraftError(
         error.code,
-        `${error.message}\nRedis's files are unchanged, and the next start loads them from the beginning.${earlier}`,
+        `${error.message}${space}\nRedis's files are unchanged, and the next start loads them from the beginning.${earlier}`,
       );
     });
   const leave = async (signal: string): Promise<void> => {
