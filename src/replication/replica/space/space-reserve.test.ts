@@ -125,6 +125,18 @@ function shortServer(entryBytes = 0, release = RELEASE) {
   return { reserve, store, wal, user, notices, limits, space: parts.space, engine, followers, tickAt };
 }
 
+test('a server whose free space becomes unknown keeps none of its limits', () => {
+  const { reserve, user, tickAt } = shortServer();
+  while (reserve.level !== 'nearly-full') tickAt(200);
+  user.unsavedBytes = 33 * MIB;
+  assert.equal(tickAt(200)[0], true);
+  assert.equal(tickAt(Infinity)[0], false);
+  assert.deepEqual(
+    [reserve.level, reserve.backlogBytesMax, reserve.isConserving],
+    ['ample', Infinity, false],
+  );
+});
+
 test('a nearly full server waits for checkpoints and garbage collection, unless its checkpoint does not fit', () => {
   const { reserve, store, user, tickAt } = shortServer();
   assert.deepEqual(tickAt(200), [false, 'reclaim']);

@@ -302,7 +302,8 @@ export class SpaceReserve {
     const { store, wal, space, machine } = this.#parts;
     const freeBytes = store.files.freeBytes?.() ?? Infinity;
     this.#measureAtMs = nowMs + INTERVAL_MS;
-    if (freeBytes === Infinity) return wal.limitSegments(Infinity);
+    // If the space has only just become unknown, the limits from the last measurement must be lifted.
+    if (freeBytes === Infinity && this.usableBytes === Infinity) return wal.limitSegments(Infinity);
     const { bytesOnDisk: stateBytes, freePageBytes } = store;
     const dirtyBytes = this.#dirtyBytes;
     const logBytes = wal.bytesOnDisk;
