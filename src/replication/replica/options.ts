@@ -31,6 +31,8 @@ export interface ReplicaOptions {
    */
   readonly dirtyBytesMax: number;
   readonly uncommittedBytesMax: number;
+  /** Only simulations lower this limit. A follower takes a whole message into its log, so it must be small beside the disk's reserve. */
+  readonly appendBytesMax?: number;
   /**
    * Larger commands are replicated in slices of this size, which smaller commands can overtake. By default,
    * commands over 1.25 MiB are sliced. A command over half a log segment always is.

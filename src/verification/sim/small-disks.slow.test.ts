@@ -97,7 +97,8 @@ for (const through of ['leader', 'follower'])
         segmentBytes: 32_768,
         checkpointBytes: 1_000_000,
         // A follower that lags by less than the burst needs no snapshot, which would not fit.
-        replica: { ...SMALL_LOG, logBytesMax: 1_000_000 },
+        // As on a real disk, a message of the leader takes at most an eighth of the reserve.
+        replica: { ...SMALL_LOG, logBytesMax: 1_000_000, appendBytesMax: 15_000 },
         requestTimeoutMs: 60_000,
         clientTimeoutMs: 60_000,
         mixesReleases: false,

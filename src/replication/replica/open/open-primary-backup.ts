@@ -46,6 +46,7 @@ export function openPrimaryBackup<Machine extends StateMachine>(
     heartbeatTicks: ticks(options.heartbeatIntervalMs),
     unreachableTicks: ticks(pingIntervalMs * deadPings),
     uncommittedBytesMax: options.uncommittedBytesMax,
+    appendBytesMax: options.appendBytesMax ?? defaultTuning.appendBytesMax,
   });
   const parts = { ...setup, ...opened, node, servers, pingIntervalMs };
   return { ...opened, replica: new Replica(parts, (loop) => new PrimaryBackupEngine(parts, loop)) };

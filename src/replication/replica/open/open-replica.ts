@@ -53,6 +53,7 @@ export function openReplica<Machine extends StateMachine>(
     restTicks: options.restTicks ?? Math.max(1, Math.floor(electionTicks / BEATS_IN_TIMEOUT)),
     heartbeatTicks: Math.ceil(options.heartbeatIntervalMs / options.tickMs),
     uncommittedBytesMax: options.uncommittedBytesMax,
+    appendBytesMax: options.appendBytesMax ?? defaultTuning.appendBytesMax,
   });
   const addressBook = new AddressBook(store, configured);
   addressBook.logged(unappliedChanges(initial));
