@@ -79,8 +79,8 @@ test('after a flush', async (t) => {
       async () => {
         await redis.flushall();
         await addJobs(100, 'old');
+        const [queue, backup] = [await contentsOf(redis), join(cluster.folder, 'queue.kvb')];
         await redis.mset('sess:a', 'old', 'sess:b', 'old');
-        const [contents, backup] = [await contentsOf(redis), join(cluster.folder, 'queue.kvb')];
         await ok('backup', backup);
         const to = String(await mark());
         await redis.flushall();
@@ -97,7 +97,7 @@ test('after a flush', async (t) => {
         assert.match(await ok('undo', '--flush', '--dry-run'), /would restore 0 keys.*\nwould refuse: /);
         const [, advice = ''] = /run kvraft (.*?), and/.exec(await refusal(...keepNewer)) ?? [];
         await ok(...advice.split(' '));
-        assertSameContents(await contentsIn(15), contents);
+        assertSameContents(await contentsIn(15), queue);
         const sessions = ['undo', '--flush', '--db', '0', '--prefix', 'sess:'];
         assert.match(await refusal(...sessions), /"sess:b".*--keep-newer.*--into-db 14/);
         await ok(...sessions, '--keep-newer');
