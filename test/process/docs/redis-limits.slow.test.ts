@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { test } from 'node:test';
 import { encodeReply } from '#dist/api/redis/reply.js';
+import { redisOf } from '#dist/client/collections.js';
 import { type RawRedis, type RedisStage, redisStage } from '../../support/server/protocols/redis/redis.ts';
 
 const MIB = 1024 * 1024;
@@ -12,21 +13,22 @@ const UNITS: Readonly<Record<string, number>> = { KiB: 1024, MiB: MIB, seconds: 
 /** What the kernel can buffer for a connection, in addition to the server. */
 const SOCKET_BYTES_MAX = 16 * MIB;
 const SUCCESS = /^[+:$*]/;
+const LINK = /\[(.*?)\]\(.*?\)/g;
 
 const manual = readFileSync(new URL('../../../../docs/limits.md', import.meta.url), 'utf8');
 const table = /^## Redis\n[^]*?^((?:\|.*\n)+)/m.exec(manual)?.[1] ?? '';
 
-/** The figures of each row, by its name. Links contain none. */
+/** The figures of each row, by its name. Links in a maximum contain none. */
 const figures = new Map(
   table
     .trim()
     .split('\n')
     .slice(2)
     .map((line) => {
-      const [, name = '', maximum = ''] = line.replaceAll(/\[.*?\]\(.*?\)/g, '').split('|');
-      const found = [...maximum.matchAll(/(\d+(?:,\d{3})*)(?: (KiB|MiB|seconds))?/g)];
+      const [, name = '', maximum = ''] = line.split('|');
+      const found = [...maximum.replaceAll(LINK, '').matchAll(/(\d+(?:,\d{3})*)(?: (KiB|MiB|seconds))?/g)];
       return [
-        name.trim(),
+        name.replaceAll(LINK, '$1').trim(),
         found.map(([, digits = '', unit = '']) => Number(digits.replaceAll(',', '')) * (UNITS[unit] ?? 1)),
       ];
     }),
@@ -140,6 +142,42 @@ const checkBlockedKeys: Check = async ({ open }, limit) => {
   assert.match(await refusal(1), /^-.*a server accepts/);
 };
 
+const setKeyIn =
+  (database: number): Probe =>
+  async (redis, size) => {
+    await redis.expect([`SELECT ${database}`, '+OK']);
+    return redis.call(['SET', text(size), 'v']);
+  };
+
+const checkLongerPrefixes: Check = async (stage, first) => {
+  const keyBytes = figures.get('key')?.[0] ?? 0;
+  await (await stage.open()).expect([`CONFIG SET redisDatabases ${10 * first + 1}`, '+OK']);
+  for (const [lostBytes, database] of [first - 1, first, 10 * first].entries())
+    await exact(setKeyIn(database))(stage, keyBytes - lostBytes);
+};
+
+const checkRpcArguments: Check = async ({ cluster, open }, bytesEach) => {
+  await (await open()).expect([`CONFIG SET redisRequestMemoryBytesMax ${16 * MIB}`, '+OK']);
+  const { send } = redisOf(await cluster.client(), new AbortController().signal);
+  // The command, its name and its key count too.
+  const ask = (count: number) => send(0, [['SMISMEMBER', 'key', ...Array<string>(count - 3).fill('')]]);
+  await assert.rejects(ask((16 * MIB) / bytesEach + 1), /exceed the limit of \d+ arguments/);
+  await ask((16 * MIB) / bytesEach);
+};
+
+function loadLibrary(redis: RawRedis, name: string, size: number): Promise<string> {
+  const code = `#!lua name=${name}\nredis.register_function('${name}', function() end) --`;
+  return redis.call(['FUNCTION', 'LOAD', code.padEnd(size, 'x')]);
+}
+
+const checkAllLibraries: Check = async ({ open }, limit) => {
+  const redis = await open();
+  // Each library and each function counts a few hundred bytes more.
+  for (const name of names(limit / MIB, 'library'))
+    assert.match(await loadLibrary(redis, name, MIB - 1_024), SUCCESS);
+  assert.match(await loadLibrary(redis, 'last', limit / 1_024), /^-.*would exceed the limit/);
+};
+
 /** Checks a limit on clients that have not logged in. Within it, the command gets as far as the check of the login. */
 const anonymous =
   (commandOf: (size: number) => string[]): Check =>
@@ -153,11 +191,10 @@ const anonymous =
 
 /** For each row, a check for each of its figures. */
 const checks: Readonly<Record<string, readonly Check[]>> = {
-  key: [
-    exact(async (redis, size) => {
-      await redis.call('SELECT 15');
-      return redis.call(['SET', text(size), 'v']);
-    }),
+  key: [exact(setKeyIn(15)), checkLongerPrefixes],
+  databases: [
+    exact((redis, count) => redis.call(`SELECT ${count - 1}`)),
+    exact((redis, count) => redis.call(`CONFIG SET redisDatabases ${count}`)),
   ],
   'argument, such as a string or an element': [
     exact((redis, size) => redis.call(['RPUSH', 'list', text(size)])),
@@ -170,6 +207,7 @@ const checks: Readonly<Record<string, readonly Check[]>> = {
     // A request has a header of 16 bytes.
     exact((redis, size) => redis.call(commandOf('SREM', size - 16, 2)), /^-.*arguments of a write/),
   ],
+  'arguments of an RPC request': [checkRpcArguments],
   'work of a command, block or script': [lowered('redisWorkMsMax', 500, checkWork)],
   // It has no figure. The size test in control groups checks it.
   'all memory of a request': [],
@@ -200,6 +238,7 @@ const checks: Readonly<Record<string, readonly Check[]>> = {
       ),
     ),
   ],
+  'libraries of functions': [exact((redis, size) => loadLibrary(redis, 'only', size)), checkAllLibraries],
   'memory of a script': [exact(perMebibyte('t[i] = i .. s'), /^-.*redisScriptBytesMax/, 8 * MIB)],
   'unread replies and messages of a client': [checkUnread],
   'pipeline of a client that does not read': [checkPipeline],
