@@ -16,8 +16,9 @@ function commands(): string[] {
 }
 
 test('the documented commands enable authentication and recover administrator access', async () => {
-  const [create = '', watch, switchOn = '', backupUser = '', deny = '', restart, ...recovery] = commands();
-  const [logIn = '', newToken = '', newPassword = '', cleanUp = '', ...more] = recovery;
+  const [create = '', watch, switchOn = '', backupUser = '', deny = '', allow = '', rules = '', ...recovery] =
+    commands();
+  const [restart, logIn = '', newToken = '', newPassword = '', cleanUp = '', ...more] = recovery;
   assert.deepEqual(
     [watch, restart, more].map(String).map((text) => text.trim()),
     [
@@ -51,6 +52,8 @@ test('the documented commands enable authentication and recover administrator ac
 
   const asAda = { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'forgotten soon' };
   assert.match((await shell(`${deny}\nkvraft role list`, asAda)).stdout, /queues .*flushall/);
+  assert.match((await shell(`${allow}\nkvraft role list`, asAda)).stdout, /exporter .*slowlog/);
+  assert.match((await shell(`${rules}\nkvraft role list`, asAda)).stdout, /sessions .*~\*:session/);
 
   await cluster.kill('SIGTERM', 0);
   const file = join(folder, 'admin.token');
