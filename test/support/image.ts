@@ -10,6 +10,8 @@ import { root } from './root.ts';
 const DOCKERFILE = join('deploy', 'Dockerfile');
 /** Large directories that the build context excludes anyway. */
 const GENERATED = ['.git', '.build', 'dist', 'node_modules'];
+/** It also excludes the data of `npm start`, whose locks are sockets and cannot be copied. */
+const DATA = join(root, 'data');
 const [, from = '', nodeVersion = ''] =
   /^FROM (node:(\d+)-bookworm\S*)/m.exec(readFileSync(join(root, DOCKERFILE), 'utf8')) ?? [];
 
@@ -79,7 +81,7 @@ export class ImageStore {
   /** Copies the sources with the modes of a checkout under the strictest umask, so that no image depends on laxer ones. */
   #privateCheckout(): string {
     const copy = mkdtempSync(join(this.directory, 'checkout-'));
-    const filter = (path: string): boolean => !GENERATED.includes(basename(path));
+    const filter = (path: string): boolean => !GENERATED.includes(basename(path)) && path !== DATA;
     cpSync(root, copy, { recursive: true, filter });
     output('chmod', '-R', 'go=', copy);
     return copy;
