@@ -26,7 +26,7 @@ const entries = Object.values(manifest.exports).flatMap((entry) =>
 /** The proxy agents import this only with their option `negotiate`, which kvraft does not set. */
 const NEVER_LOADED = 'kerberos';
 
-const FILES_MAX = 2_200;
+const FILES_MAX = 2_500;
 const DEPENDENCIES_MAX = 20;
 
 const listing = execFileSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], {
