@@ -10,7 +10,7 @@ import type { OpResult } from '../../api/replies.ts';
 import { assert } from '../../base/assert.ts';
 import type { PageStore } from '../pages/pages.ts';
 import type { RedisScope } from '../txn/txn.ts';
-import type { Slot } from './database.ts';
+import type { Slot } from './slot.ts';
 import { KnownSlots } from './known-slots.ts';
 
 export class BatchCache implements RedisScope {

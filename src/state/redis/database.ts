@@ -6,23 +6,14 @@ import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { supports } from '../../common/releases.ts';
 import type { KeyNeed } from '../access/key-patterns.ts';
-import { commandDenial, type Permissions } from '../access/permissions.ts';
+import { commandDenial } from '../access/permissions.ts';
 import { keyBytesCeilingAt } from '../format/key-sizes.ts';
-import {
-  collectionType,
-  isPagedString,
-  rawText,
-  recordExpiresAtMs,
-  recordFlags,
-  recordLease,
-} from '../format/records.ts';
-import { recordTimeBase, timeBase, type CollectionType, type TimeOffsets } from '../format/records.ts';
-import type { ShownQuota } from '../../api/access-change.ts';
-import type { EvictionPolicy } from '../../api/eviction-policies.ts';
-import { isInRange, rangeOf, type KeyRange } from '../../api/transaction.ts';
+import { isPagedString, rawText, type CollectionType } from '../format/records.ts';
+import { rangeOf } from '../../api/transaction.ts';
 import type { ExceededLimit } from '../../api/replies.ts';
 import { fail } from './arguments.ts';
-import { Collection, type RemovedPages } from './collection.ts';
+import { Collection } from './collection.ts';
+import type { Context } from './context.ts';
 import {
   NULL_ARRAY,
   OVER_MAXMEMORY,
@@ -31,84 +22,16 @@ import {
   type RespVersion,
 } from '../../api/redis/reply.ts';
 import { databasePrefix, REDIS_PREFIX, type Blocked, type KeyAccess } from '../../api/redis/request.ts';
-import type { OnHidden } from '../keys/key-space.ts';
 import { StandIn } from '../format/stand-in.ts';
 import type { RequestCursors } from './cursors/request.ts';
-import type { FieldClock } from './expiring-hash.ts';
+import { KeyScanner } from './key-scanner.ts';
 import { KnownSlots } from './known-slots.ts';
 import type { Catalog } from './libraries.ts';
 import { RequestQuotaRule } from './quota-rules.ts';
 import { CONVERTED_COPIES, MEMORY } from './request-memory.ts';
-import type { RedisState } from './state.ts';
-import { COST, costOfBytes, costOfSorting, OVERHEAD_BYTES, type Work } from './work.ts';
+import { slotOf, type Attachments, type KeyType, type Slot, type Value } from './slot.ts';
+import { COST, costOfBytes, OVERHEAD_BYTES, type Work } from './work.ts';
 import { PagedString, viewOfRecord, WHOLE_STRING_BYTES_MAX, type StringView } from './paged-string.ts';
-
-export type KeyType = CollectionType | 'string';
-
-export type Value = string | PagedString | Collection;
-
-/** A key with the changes of the request so far. */
-export interface Slot {
-  /** The key in the store. */
-  readonly key: string;
-  /** The last request that has used the key. */
-  usedBy: Database | null;
-  /** The record before the request. A large value is read only when it is decoded (`StandIn`). */
-  record: Uint8Array | undefined;
-  /** Null if the key does not exist. */
-  type: KeyType | null;
-  /** Undefined until the record is decoded. */
-  value: Value | undefined;
-  /** The collection as an earlier request has decoded it, until this request uses it. */
-  cached: Collection | undefined;
-  /** In log time; 0 for never. */
-  expiresAtMs: number;
-  /** True if the expiry was given as a wall-clock time, and so follows the wall clock when that is set. */
-  isAbsolute: boolean;
-  /** Set through other protocols, and kept until the key is overwritten. */
-  flags: number;
-  lease: number;
-  isChanged: boolean;
-}
-
-/** What other protocols have attached to a key. */
-export type Attachments = Readonly<Pick<Slot, 'flags' | 'lease'>>;
-
-/** What a request runs on. */
-export interface Context extends FieldClock {
-  readonly state: RedisState;
-  readonly work: Work;
-  /** False to compile scripts even if they are cached. */
-  readonly usesScriptCache?: boolean;
-  /** The cluster version. */
-  readonly release: number;
-  /** The log time of the request. */
-  readonly stampMs: number;
-  readonly valueBytesMax: number;
-  /** Null if everything is allowed. */
-  readonly permissions: Permissions | null;
-  readonly user: string;
-  /** The same on all replicas for a request in the log. */
-  readonly seed: number;
-  /** The record of a key that has not expired. */
-  record(key: string): Uint8Array | undefined;
-  /** The keys in a range that have not expired, in order. See `KeySpace.visibleIn`. */
-  scan(range: KeyRange, onHidden: OnHidden): Iterable<readonly [key: string, record: Uint8Array]>;
-  /** Present if `record` returns the records of an earlier version. */
-  readonly removedPage?: RemovedPages | undefined;
-  /** True for a read that only this server runs. */
-  readonly isLocal?: boolean;
-  /** Returns false if an import or an alarm refuses all changes of the selected database. Absent if the request only reads. */
-  readonly allowsWrites?: (db: Database) => boolean;
-  /** True if a scan of the range may have to skip the records of a large deletion. */
-  mayHaveDeletedIn(range: KeyRange): boolean;
-  /** The quota on all Redis keys, as it was before the request. */
-  redisQuota(): ShownQuota | null;
-  /** See `Quotas.evictionOf`. */
-  evictionOf(prefix: string): EvictionPolicy | undefined;
-  /** The keys of a lease that has `SHARED_OWNER`; none for any other lease. */
-  sharedKeysOf(lease: number): Iterable<string>;
-}
 
 export const wrongType = (): RedisError =>
   new RedisError('WRONGTYPE Operation against a key holding the wrong kind of value');
@@ -116,9 +39,6 @@ export const wrongType = (): RedisError =>
 /** A larger database is flushed with a range tombstone. */
 export const FLUSHED_SINGLY_MAX = 1_000;
 const NONE_FLUSHED: ReadonlySet<string> = new Set();
-
-/** A resumable local scan stops after this many hidden records, and any resumable scan after as many keys that no pattern matches. They take a few milliseconds. */
-const HIDDEN_PER_SCAN_MAX = 4_096;
 
 /** The value of a larger record stays in its value file until it is decoded. */
 const READ_BYTES_MAX = 1_024;
@@ -164,14 +84,8 @@ export class Database {
   readonly #known: KnownSlots<Slot>;
   #flushed: Set<string> | null = null;
   #prng: Prng | undefined;
-  /**
-   * The sizes of the databases that the request has asked for, and the keys that it may have created. Both are kept up to date from their
-   * first use, so that a loop of DBSIZE or SCAN does not examine all slots each time.
-   */
-  #sizes: Map<number, number> | null = null;
-  #created: Set<Slot> | null = null;
-  /** For each prefix that has been scanned, the highest key that has earned work. */
-  #scannedThrough: Map<string, string> | null = null;
+  /** Null until the request scans or counts keys. */
+  #scanner: KeyScanner | null = null;
   /** The views of large strings. Each earns work for its string once. */
   #views: Map<Slot, StringView> | null = null;
   /** The size of the stored strings that the request has read, and the slots of those that it has not kept. */
@@ -386,7 +300,7 @@ export class Database {
   delete(key: string, event: string | null): boolean {
     const slot = this.#slot(key);
     if (slot.type === null) return false;
-    this.#resize(-1);
+    this.#scanner?.onDeleted();
     slot.type = null;
     this.#discardValue(slot);
     slot.cached = undefined;
@@ -406,7 +320,7 @@ export class Database {
       for (const { key } of this.slots) if (key.startsWith(prefix)) keys.push(key.slice(prefix.length));
     } else this.scan('', '', (key) => keys.push(key) > 0);
     for (const key of keys) this.delete(key, null);
-    this.#sizes?.delete(this.index);
+    this.#scanner?.onFlushed();
     return size;
   }
 
@@ -468,66 +382,14 @@ export class Database {
     Object.assign(this.#slot(key), attachments);
   }
 
-  /**
-   * Visits the readable keys that have a prefix and are not below `from`, in order, until `visit` returns false. It must not use the
-   * database. Keys that the user cannot read are never examined, so they do not show in a cursor or in the work, unless they share
-   * the prefix of one of the user's patterns.
-   *
-   * With `onPause`, it can also stop among many such keys or hidden records, and then passes the key to resume at.
-   */
-  scan(
-    prefix: string,
-    from: string,
-    visit: (key: string, type: KeyType) => boolean,
-    onPause?: (key: string) => void,
-  ): void {
-    const own = this.prefix;
-    const range = { start: own + (from > prefix ? from : prefix), end: rangeOf(own + prefix).end };
-    if (range.end !== null && range.start >= range.end) return;
-    this.work.charge(COST.page);
-    this.accesses?.push({ right: 'read', key: own + prefix, isPrefix: true, isAllowed: true });
-    const scanned = own + prefix;
-    const scannedThrough = (this.#scannedThrough ??= new Map<string, string>());
-    let hiddenLeft = onPause !== undefined && this.context.isLocal === true ? HIDDEN_PER_SCAN_MAX : Infinity;
-    const continuesAfter = (key: string): boolean => {
-      if (--hiddenLeft === 0) onPause?.(key.slice(own.length));
-      return hiddenLeft > 0;
-    };
-    const { permissions } = this.context;
-    let unmatchedLeft = HIDDEN_PER_SCAN_MAX;
-    for (const part of permissions?.usablePartsOf(range) ?? [range]) {
-      if (hiddenLeft <= 0) return;
-      for (const [key, type] of this.#keysIn(part, continuesAfter)) {
-        if (key > (scannedThrough.get(scanned) ?? '') && this.#isStored(key)) {
-          scannedThrough.set(scanned, key);
-          this.work.earnData(1, 0);
-        }
-        this.work.charge(COST.key);
-        if (permissions?.hasKeyPatterns === true && !permissions.mayUse('read', key)) {
-          if (onPause !== undefined && --unmatchedLeft === 0) return onPause(key.slice(own.length));
-        } else if (!visit(key.slice(own.length), type)) return;
-      }
-    }
+  /** See `KeyScanner.scan`. */
+  scan(...args: Parameters<KeyScanner['scan']>): void {
+    this.#openScanner().scan(...args);
   }
 
   /** The number of keys in the selected database. Expired keys count until they are removed, as in Redis. */
   get size(): number {
-    const known = this.#sizes?.get(this.index);
-    this.work.examineSlots(known === undefined ? this.slots.length : 0, this.slots.length);
-    if (known !== undefined) return known;
-    const isFlushed = this.isFlushed(this.prefix);
-    let size = isFlushed ? 0 : this.context.state.keyCount(this.index);
-    if (size === null) {
-      size = 0;
-      for (const _ of this.#stored(rangeOf(this.prefix))) size++;
-      this.work.charge(COST.element * size);
-    }
-    for (const { key, record, type } of this.slots)
-      if (key.startsWith(this.prefix))
-        size += Number(type !== null) - Number(record !== undefined && !isFlushed);
-    // Release 3 charges for each count of the stored keys.
-    if (this.context.state.isOn) (this.#sizes ??= new Map()).set(this.index, size);
-    return size;
+    return this.#openScanner().size;
   }
 
   get catalog(): Catalog {
@@ -568,49 +430,8 @@ export class Database {
     return seen.size === seen.add(this.prefix + key).size;
   }
 
-  /** Scans the stored keys of this database, until `continuesAfter` returns false for a hidden one. */
-  #stored(
-    range: KeyRange,
-    continuesAfter = (_hidden: string): boolean => true,
-  ): Iterable<readonly [key: string, record: Uint8Array]> {
-    if (this.context.state.keyCount(this.index) === 0) return [];
-    return this.context.scan(range, (record, key) => {
-      this.work.passHidden(record);
-      return continuesAfter(key);
-    });
-  }
-
-  *#keysIn(
-    range: KeyRange,
-    continuesAfter: (hidden: string) => boolean,
-  ): Generator<readonly [string, KeyType], undefined> {
-    const isFlushed = this.isFlushed(range.start);
-    const created: [string, KeyType][] = [];
-    this.#created ??= new Set(this.slots.filter(({ isChanged, type }) => isChanged && type !== null));
-    for (const { key, record, type } of this.#created)
-      if ((record === undefined || isFlushed) && type !== null && isInRange(range, key))
-        created.push([key, type]);
-    this.work.examineSlots(this.#created.size, this.slots.length);
-    this.work.charge(costOfSorting(created.length));
-    created.sort(([a], [b]) => (a < b ? 1 : -1));
-    for (const [key, record] of isFlushed ? [] : this.#stored(range, continuesAfter)) {
-      while (created.length > 0 && (created.at(-1) as [string, KeyType])[0] < key)
-        yield created.pop() as [string, KeyType];
-      const slot = this.#known.get(this.index, key.slice(this.prefix.length));
-      const type = slot?.usedBy === this ? slot.type : (collectionType(record) ?? 'string');
-      this.work.charge(this.work.costOfUnusedValue(record));
-      if (type !== null) yield [key, type];
-      // Passing a key that the request has deleted takes as long as visiting one.
-      else this.work.examineSlots(COST.key / COST.slot, 0);
-    }
-    yield* created.reverse();
-    return undefined;
-  }
-
-  /** Whether a key that a scan has found was there before the request. */
-  #isStored(key: string): boolean {
-    const slot = this.#known.get(this.index, key.slice(this.prefix.length));
-    return slot?.usedBy !== this || slot.record !== undefined;
+  #openScanner(): KeyScanner {
+    return (this.#scanner ??= new KeyScanner(this, this.#known));
   }
 
   #text(slot: Slot): string | undefined {
@@ -659,16 +480,10 @@ export class Database {
     return slot.value;
   }
 
-  #resize(growth: number): void {
-    const size = this.#sizes?.get(this.index);
-    if (size !== undefined) this.#sizes?.set(this.index, size + growth);
-  }
-
   #write(key: string, slot: Slot, type: KeyType): void {
     if (slot.type === null) {
       this.notify('n', 'new', key);
-      this.#resize(1);
-      this.#created?.add(slot);
+      this.#scanner?.onCreated(slot);
     }
     if (!slot.isChanged) {
       this.work.charge(COST.changedKey);
@@ -706,19 +521,5 @@ export class Database {
     return slot;
   }
 }
-
-const slotOf = (key: string, record: Uint8Array | undefined, offsets: TimeOffsets): Slot => ({
-  key,
-  usedBy: null,
-  record,
-  type: record === undefined ? null : (collectionType(record) ?? 'string'),
-  value: undefined,
-  cached: undefined,
-  expiresAtMs: record === undefined ? 0 : recordExpiresAtMs(record, offsets),
-  isAbsolute: record !== undefined && recordTimeBase(record) >= timeBase.wall,
-  flags: record === undefined ? 0 : recordFlags(record),
-  lease: record === undefined ? 0 : recordLease(record),
-  isChanged: false,
-});
 
 const EVENT_GROUPS = { hash: 'h', list: 'l', set: 's', zset: 'z', stream: 't' } as const;

@@ -41,7 +41,8 @@ import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
 import { isKeepCommand, keepScript, type KeepCommand } from './commands/scripts.ts';
 import { costOfPlainSet, plainSetTtlMs } from './commands/strings.ts';
 import { KEEP_CURSORS, type StoredCursorsView } from './cursors/stored.ts';
-import { Database, type Context, type Slot } from './database.ts';
+import type { Context, Selection } from './context.ts';
+import { Database } from './database.ts';
 import { Malformed, Writer } from '../../api/redis/encoding.ts';
 import { isImportCommand } from '../../api/redis/import.ts';
 import type { Libraries } from './libraries.ts';
@@ -73,6 +74,7 @@ import type { DatabaseExpiries } from './expiry-totals.ts';
 import type { FieldRemoval } from './field-removal.ts';
 import { joinedRanges } from './flush-all.ts';
 import { MEMORY } from './request-memory.ts';
+import type { Slot } from './slot.ts';
 import type { KeyStatistics, RedisState, StoredScript } from './state.ts';
 import { findCommandAt, tooNewCommand, unknownCommand } from './table.ts';
 import { COST, Work } from './work.ts';
@@ -251,7 +253,7 @@ export class RedisExecutor {
     return reply === 0 ? ZERO_BYTES : reply === 1 ? ONE_BYTES : encodeReplyBytes(reply, resp, this.#pulse);
   }
 
-  readonly #allowsWrites = (db: Database): boolean =>
+  readonly #allowsWrites = (db: Selection): boolean =>
     !this.#parts.txn.alarms.isCorrupt && this.#parts.liveImport.allowsWrites(db);
 
   /**

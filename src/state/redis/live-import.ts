@@ -22,6 +22,7 @@ import { MetadataEntry } from '../format/metadata.ts';
 import type { KvOptions } from '../options.ts';
 import type { StateHash } from '../format/state-hash.ts';
 import { databaseIndex, fail, syntaxError } from './arguments.ts';
+import type { Selection } from './context.ts';
 import type { Database } from './database.ts';
 import { Aborted } from './aborted.ts';
 
@@ -115,7 +116,7 @@ export class LiveImport {
   }
 
   /** Whether `checkWrites` allows a request to change its selected database. */
-  allowsWrites(db: Database): boolean {
+  allowsWrites(db: Selection): boolean {
     return this.#saved.following.includes(db.index) === db.isImport;
   }
 

@@ -10,7 +10,8 @@
 import { textOf } from '../../../base/byte-strings.ts';
 import { RedisError } from '../../../api/redis/reply.ts';
 import { overwritten } from '../commands/strings.ts';
-import type { Database, Value } from '../database.ts';
+import type { Database } from '../database.ts';
+import type { Value } from '../slot.ts';
 import type { StringView } from '../paged-string.ts';
 import { COST, costOfBytes } from '../work.ts';
 import { DENSE_BYTES, DenseRegisters } from './dense.ts';
