@@ -80,7 +80,7 @@ export const silenceFaults = {
   handshake:
     'the peer closed the connection during the TLS handshake: it has stopped, is at its connection limit or does not use TLS',
   secured:
-    'the peer closed the connection after the TLS handshake: the client certificate may be missing or untrusted',
+    'the peer closed the connection after the TLS handshake: unless it is starting or stopping, the client certificate may be missing or untrusted',
 } as const;
 
 /** Whether a message, which may describe several connections, includes a TLS failure that a retry does not fix. */
