@@ -12,6 +12,7 @@ import type { FailureLog } from '../../common/failure-log.ts';
 import { isTmpfs } from '../../common/memory-files.ts';
 import { supports } from '../../common/releases.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
+import { lacksSpace } from '../../replication/store/backend.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { SaveAtStop } from '../../server/protocols/redis/snapshots.ts';
 import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
@@ -300,10 +301,9 @@ export async function startRun(parts: RunParts): Promise<Run> {
       const earlier = volume.isLoaded
         ? " kvraft's earlier data is back in place: to keep it, move those files away."
         : '';
-      const space =
-        error.code === 'NO_SPACE'
-          ? `\nThe incomplete load has been removed. Give ${volume.directory} free space for at least twice the memory that Redis uses for the data.`
-          : '';
+      const space = lacksSpace(error)
+        ? `\nThe incomplete load has been removed. Give ${volume.directory} free space for at least twice the memory that Redis uses for the data.`
+        : '';
       throw new KvraftError(
         error.code,
         `${error.message}${space}\nRedis's files are unchanged, and the next start loads them from the beginning.${earlier}`,

@@ -163,3 +163,7 @@ export const isDiskFull = (error: unknown): boolean =>
 
 export const isOutOfSpace = (error: Error): boolean =>
   error instanceof KvraftError && error.code === 'NO_SPACE';
+
+/** Whether more free space would help: the disk is full, or the server has refused a write to keep its reserve. */
+export const lacksSpace = (error: Error): boolean =>
+  isDiskFull(error) || (isOutOfSpace(error) && error.cause === undefined);
