@@ -3,12 +3,11 @@ import { EventEmitter, once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { socketPair } from '#test/support/socket-pair.js';
 import { nodeClock } from '../../base/node-clock.ts';
 import type { StreamHandler } from './client-port.ts';
 import { Http1Server } from './http1/http1-server.ts';
-import { refuseSocket, SocketStream } from './socket-stream.ts';
+import { SocketStream } from './socket-stream.ts';
 
 const MIB = 1024 * 1024;
 
@@ -36,18 +35,6 @@ test('a small reply that the kernel cannot accept at once is reported when it is
   stream.end();
   await once(client, 'end');
   assert.equal(bytes, 0);
-});
-
-test('a refused socket answers the command after a login too, and then closes', async (t) => {
-  const { client, socket } = await socketPair(t, createServer({ allowHalfOpen: true }));
-  const clock = new ManualClock();
-  refuseSocket(socket, '-LOADING\r\n', clock);
-  const reply = async (): Promise<string> => String((await once(client, 'data'))[0]);
-  assert.equal(await reply(), '-LOADING\r\n');
-  client.write('PING\r\n');
-  assert.equal(await reply(), '-LOADING\r\n');
-  clock.advance(1_000);
-  await once(client, 'end');
 });
 
 for (const ending of ['end', 'resetAndDestroy'] as const) {

@@ -10,7 +10,6 @@ import type { Http1Server } from './http1/http1-server.ts';
 
 /** How long an ended connection waits for the client to close its side. */
 const CLOSING_MS_MAX = 5_000;
-const REFUSING_MS = 1_000;
 
 /**
  * Roughly the most data passed to the socket at a time. It reports a flush only for everything that it has
@@ -20,18 +19,6 @@ const CHUNK_BYTES = 256 * 1_024;
 
 /** Gets the first input of a connection. Returns true if it belongs to another protocol, which then owns the socket. */
 export type Divert = (socket: Socket, first: Buffer) => boolean;
-
-/**
- * Answers the first input of a socket that a `Divert` has taken, and each later one, with a message. A probe can then still read the reply to
- * the command that follows its login. The connection is closed soon, because it cannot become an ordinary one.
- */
-export function refuseSocket(socket: Socket, message: string, clock: Clock): void {
-  const refuse = (): void => void (socket.writable && socket.write(message));
-  const timer = clock.setTimer(REFUSING_MS, () => socket.destroy());
-  socket.on('data', refuse).on('close', () => timer.cancel());
-  socket.on('end', () => socket.end());
-  refuse();
-}
 
 /** Adapts a socket to `ClientStream`. */
 export class SocketStream implements ClientStream {

@@ -7,12 +7,11 @@ import type { RedisSurvey } from '../admin/adoption-requests.ts';
 import type { ClientPortOptions } from '../listeners/client-port.ts';
 import type { Listener } from '../listeners/listener.ts';
 import { backlogOf } from '../listeners/socket-port.ts';
-import { refuseSocket, type Divert } from '../listeners/socket-stream.ts';
+import type { Divert } from '../listeners/socket-stream.ts';
 import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
 import { needsNoPassword } from '../protocols/redis/acl/logins.ts';
 import type { Fields } from '../protocols/redis/cluster-view.ts';
 import { RedisListener } from '../protocols/redis/redis-listener.ts';
-import { LOADING_CLUSTER } from '../protocols/redis/replication.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { redisCluster } from './redis-cluster.ts';
@@ -113,14 +112,6 @@ export class RedisPorts implements Listener {
     void Promise.all(isDraining && connected.size > 0 ? [] : stops).then(done);
   }
 
-  /** A member opens its ports for the other servers before it has the users. A login would then fail as if its password were wrong. */
-  readonly #divert: Divert = (socket, first) => {
-    if (this.#parts.adopt(socket, first)) return true;
-    const isClosed = this.#context.service.gate.isClosed && !this.#parts.snapshots.isLoading;
-    if (isClosed) refuseSocket(socket, `-${LOADING_CLUSTER}\r\n`, this.#context.clock);
-    return isClosed;
-  };
-
   async #bind(address: string, port: number, tls: TlsAcceptor | null): Promise<void> {
     const name = bindName(address);
     try {
@@ -152,7 +143,7 @@ export class RedisPorts implements Listener {
         ...address,
         ...this.#settings.tcp,
         tls,
-        divert: this.#divert,
+        divert: this.#parts.adopt,
         service,
         clock,
         logger,

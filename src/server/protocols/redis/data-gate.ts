@@ -5,7 +5,7 @@ import type { Command } from '../../../state/redis/command.ts';
 import { portRowsByName } from '../../../state/redis/port-commands.ts';
 import type { RedisCluster } from './cluster-view.ts';
 import { NO_LOGIN, type PortCommand, type RedisClient } from './redis-client.ts';
-import { LOADING_FILES } from './replication.ts';
+import { LOADING_CLUSTER, LOADING_FILES } from './replication.ts';
 import { error } from './wire/resp-replies.ts';
 
 export const NO_REPLICAS = error('NOREPLICAS Not enough good replicas to write.');
@@ -21,6 +21,15 @@ export function loadingRefusal(client: RedisClient, command: Command | PortComma
   // In a MULTI block, ECHO and SELECT have other rows.
   if ((portRowsByName.get(command.name) ?? command).flags.has('loading')) return null;
   return client.isGuest ? NO_LOGIN : error(LOADING_FILES);
+}
+
+/**
+ * Answers every command of an early client, whose login would fail as if its password were wrong. Once the users have arrived, it has to
+ * reconnect: it would not repeat its login, and protected mode has not checked it.
+ */
+export function refuseEarlyClient(client: RedisClient): RedisError {
+  client.isQuitting = !client.awaitsCluster;
+  return error(LOADING_CLUSTER);
 }
 
 /** The error for all commands that use data, or null. */

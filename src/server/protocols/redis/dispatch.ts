@@ -22,7 +22,14 @@ import { serverHandlers } from './commands/server.ts';
 import { subscribeHandlers } from './commands/subscribe.ts';
 import { syncHandlers } from './commands/sync.ts';
 import { trackingHandlers } from './commands/tracking.ts';
-import { dataRefusal, lacksReplicas, loadingRefusal, NO_REPLICAS, usesData } from './data-gate.ts';
+import {
+  dataRefusal,
+  lacksReplicas,
+  loadingRefusal,
+  NO_REPLICAS,
+  refuseEarlyClient,
+  usesData,
+} from './data-gate.ts';
 import { DataRequest } from './data-request.ts';
 import { EagerStep } from './eager-step.ts';
 import { isReplicated, type PortMode } from './cluster-view.ts';
@@ -120,6 +127,7 @@ function lookUp(args: Args, isQueued: boolean): Command | PortCommand | RedisErr
 export function plan(client: RedisClient, given: Args | RespFault): Step {
   client.planned = null;
   if (given instanceof RespFault) return planFault(client, given);
+  if (client.isEarly) return () => refuseEarlyClient(client);
   const permissions = client.principal.enforcedPermissions;
   const args = permissions === null ? given : permissions.withOriginalName(given);
   if (args === null) return reject(client, [], unknownCommand(given));

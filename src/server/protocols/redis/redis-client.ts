@@ -85,6 +85,8 @@ export class RedisClient {
   readonly connection: Connection;
   readonly id: number;
   readonly sinceMs: number;
+  /** True if it has connected while `awaitsCluster` was true. */
+  readonly isEarly: boolean;
   activeMs: number;
   lastCommand = 'NULL';
   /** The statistics of the command that was planned last; null if it was unknown or rejected. */
@@ -133,6 +135,7 @@ export class RedisClient {
     this.connection = connection;
     this.id = ++setup.service.redis.clients.accepted * SERVER_IDS + setup.cluster.own().id;
     this.sinceMs = this.activeMs = setup.clock.monotonicMs();
+    this.isEarly = this.awaitsCluster;
   }
 
   get name(): string {
@@ -166,6 +169,14 @@ export class RedisClient {
   /** True if the client lacks a login that the cluster requires; see `sentinel/guests.ts`. */
   get isGuest(): boolean {
     return !this.principal.isAuthenticated;
+  }
+
+  /** A member opens the ports of its `redis.conf` for the other servers before it has the cluster's users. */
+  get awaitsCluster(): boolean {
+    const { cluster, service } = this.setup;
+    return (
+      cluster.replication !== undefined && service.gate.isClosed && cluster.snapshots?.isLoading !== true
+    );
   }
 
   /** Also true while authentication is off. */
