@@ -1,7 +1,7 @@
 // Preloaded into a server. Encoding or decoding a Redis request whose last argument is `SLOW_ARGUMENT` blocks the server, as
 // millions of arguments do on a busy machine.
 
-/** Long enough to be copied with `Buffer.write`. */
+/** Long enough to be copied by `writeText`. */
 export const SLOW_ARGUMENT = 'slow argument'.padEnd(100, '.');
 export const BLOCKED_MS = 2_500;
 
@@ -17,5 +17,5 @@ function blockIn(method: string, isSlow: (argument: unknown, result: unknown) =>
   });
 }
 
-blockIn('write', (text) => text === SLOW_ARGUMENT);
+blockIn('latin1Write', (text) => text === SLOW_ARGUMENT);
 blockIn('latin1Slice', (_, text) => String(text).length > 1e6 && String(text).endsWith(SLOW_ARGUMENT));
