@@ -21,9 +21,11 @@ const SLAB_SHARE = 1 / 128;
 
 let gc: (() => void) | undefined;
 
-/** Blocks for a full collection, and discards optimized code. */
-function collectNow(): void {
+/** Blocks for a full collection until the dead buffers are freed, and discards optimized code. */
+export function collectNow(): void {
   if (gc === undefined) {
+    // On a busy machine, V8's thread frees them so late that they would count as live, and each collection would raise the next one's limit.
+    setFlagsFromString('--no-concurrent-array-buffer-sweeping');
     setFlagsFromString('--expose-gc');
     gc = process.getBuiltinModule('node:vm').runInNewContext('gc') as () => void;
   }
@@ -44,6 +46,7 @@ export function manageHeap(bytesMax: number, heldBytes: () => number): void {
     usedBytes: anonymousMemoryBytes,
     collect: collectNow,
   });
+  longWork.beforeAllocation = checkPressure;
   longWork.onStep = () => {
     adjustLimits();
     checkPressure();

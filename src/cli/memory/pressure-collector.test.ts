@@ -8,7 +8,7 @@ const MIB = 2 ** 20;
 function server(liveMib: number) {
   const clock = new ManualClock();
   const state = { clock, garbageMib: 0, collections: 0, measurements: 0, peakMib: 0 };
-  collectUnderPressure({
+  const announce = collectUnderPressure({
     clock,
     bytesMax: 256 * MIB,
     usedBytes() {
@@ -27,7 +27,7 @@ function server(liveMib: number) {
       clock.advance(1);
     }
   };
-  return { state, run };
+  return { state, run, announce };
 }
 
 test('garbage is collected before it takes the memory, and not earlier', () => {
@@ -44,4 +44,15 @@ test('live data above the threshold is not collected again and again', () => {
   run(10_000, 0);
   assert.equal(state.collections, 1);
   assert(state.measurements < 120, `${state.measurements} measurements`);
+});
+
+test('announced copies are collected even if no time passes', () => {
+  for (const mib of [1, 8, 16]) {
+    const { state, announce } = server(150);
+    for (let copies = 0; copies < 200; copies++) {
+      announce(mib * MIB);
+      state.garbageMib += mib;
+      assert(state.garbageMib <= 17 + mib, `${state.garbageMib} MiB in copies of ${mib}`);
+    }
+  }
 });

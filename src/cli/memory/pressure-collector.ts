@@ -16,21 +16,22 @@ export interface PressureCollectorOptions {
   readonly bytesMax: number;
   /** The memory that the kernel cannot reclaim from the process. */
   readonly usedBytes: () => number;
-  /** Runs a full garbage collection at once. */
+  /** Runs a full garbage collection, and frees the dead buffers before it returns. */
   readonly collect: () => void;
 }
 
 /**
  * Collects garbage when the process nears its memory limit. V8 cannot see that limit for buffers, and lets dead ones take more than a small
- * server has. Returns a function that long work must call regularly, because no timer fires during it.
+ * server has. Returns a function that long work must call regularly, because no timer fires during it. Its argument announces an
+ * allocation, because copies of large values take memory faster than `ALLOCATED_BYTES_PER_MS`.
  */
 export function collectUnderPressure({
   clock,
   bytesMax,
   usedBytes,
   collect,
-}: PressureCollectorOptions): () => void {
-  /** The least memory since the last collection. Buffers are freed in the background, so it is not known right afterwards. */
+}: PressureCollectorOptions): (announcedBytes?: number) => void {
+  /** The least memory since the last collection. */
   let lowestBytes = 0;
   let lastBytes = 0;
   let dueMs = 0;
@@ -56,7 +57,8 @@ export function collectUnderPressure({
     clock.setTimer(waitMs, () => checkRegularly(waitMs));
   };
   checkRegularly(TIMER_MS_MIN);
-  return () => {
+  return (announcedBytes = 0) => {
+    dueMs -= announcedBytes / ALLOCATED_BYTES_PER_MS;
     if (clock.monotonicMs() >= dueMs) check();
   };
 }

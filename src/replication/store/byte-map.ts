@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import { bufferOf } from '../../base/buffer-of.ts';
 import type { Slabs } from '../../base/slabs.ts';
+import { allocateLarge } from '../../common/long-work.ts';
 import type { StateKey } from './store.ts';
 
 /** A value, or null for a tombstone that hides the key in all lower layers. */
@@ -348,7 +349,7 @@ export class ByteMap {
   #reserve(bytes: number): number {
     if (bytes > SHARED_ENTRY_BYTES_MAX) {
       // A large entry gets its own allocation, so that its memory can be freed independently.
-      const chunkIndex = this.#addChunk(Buffer.allocUnsafeSlow(bytes));
+      const chunkIndex = this.#addChunk(allocateLarge(bytes));
       // Insert it before the current chunk, which must stay last.
       this.#order.splice(-1, 0, chunkIndex);
       return chunkIndex;

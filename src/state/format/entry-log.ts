@@ -1,3 +1,4 @@
+import { allocateLarge } from '../../common/long-work.ts';
 import { assert } from '../../base/assert.ts';
 import { bufferOf } from '../../base/buffer-of.ts';
 import type { StateFile } from '../../common/state-files.ts';
@@ -139,7 +140,7 @@ export class EntryLog {
 
   #begin(bytes: number): void {
     if (this.#used > 0) this.release();
-    this.#buffer = bytes > BUFFER_BYTES ? Buffer.allocUnsafeSlow(bytes) : this.#buffers.take();
+    this.#buffer = bytes > BUFFER_BYTES ? allocateLarge(bytes) : this.#buffers.take();
   }
 }
 
