@@ -33,12 +33,17 @@ export function readmeSection({ single, local, cloud }: Parts): string {
   const ofAll = (of: (run: Run) => unknown): string =>
     [...new Set([single, local, cloud].flatMap((runs) => runs ?? []).map(of))].join(' or ');
   const cores = ofAll(({ machine }) => machine.cores);
+  const isMixed =
+    new Set([single, local, cloud].flatMap((runs) => runs?.[0].machine.processor ?? [])).size > 1;
+  const machines = isMixed
+    ? 'The groups are from different processors, so compare rates only within a group.'
+    : '';
   const simulation = cloud ? 'The cloud disk is simulated: 2 ms are added to every sync.' : '';
   return joined([
     `The servers and the client share ${cores} cores, on Node.js ${ofAll((run) => versionIn(run, 'node'))}. The stores
       take turns under the same client. A ratio is the median over the turns, with their range, and "2 to 3" means that
       two runs disagreed. kvraft is slower where the ratio of a rate is below 1, or that of a time is above 1.
-      ${simulation}`,
+      ${simulation} ${machines}`,
     markdown([['Workload', 'kvraft', 'Other store', 'Ratio'], ...lines]),
     `A queue must both add and process each job, so plan with **about ${jobsPerSecondText(local)} BullMQ jobs per second**
       for one cluster on such a machine with a local disk.`,
