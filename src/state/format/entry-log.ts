@@ -1,6 +1,6 @@
-import { allocateLarge } from '../../common/long-work.ts';
 import { assert } from '../../base/assert.ts';
 import { bufferOf } from '../../base/buffer-of.ts';
+import { allocateLarge } from '../../common/long-work.ts';
 import type { StateFile } from '../../common/state-files.ts';
 import { entryBytes, writeEntry } from './keyed-entry.ts';
 import type { ChangeType } from './change-event.ts';

@@ -43,6 +43,7 @@ import {
   TYPE_BITS,
   typeOfMarks,
 } from '../../api/type-marks.ts';
+import { allocateLarge } from '../../common/long-work.ts';
 
 const MARKS = 23;
 const FLAGS = 24;
@@ -138,7 +139,8 @@ const SHARED_BUFFER_BYTES = 64 * 1024;
 export type RecordAllocator = (length: number) => Uint8Array;
 
 /** Allocates bytes that are never reused. */
-export const permanentRecord: RecordAllocator = (length) => Buffer.allocUnsafe(length);
+export const permanentRecord: RecordAllocator = (length) =>
+  length > SHARED_BUFFER_BYTES ? allocateLarge(length) : Buffer.allocUnsafe(length);
 
 /**
  * Returns an allocator that reuses one buffer, for records that are copied to the storage before the next one
@@ -148,7 +150,7 @@ export function transientRecords(): RecordAllocator {
   const buffer = new Uint8Array(SHARED_BUFFER_BYTES);
   let record = buffer;
   return (length) => {
-    if (length > SHARED_BUFFER_BYTES) return Buffer.allocUnsafe(length);
+    if (length > SHARED_BUFFER_BYTES) return allocateLarge(length);
     if (record.length !== length) record = buffer.subarray(0, length);
     return record;
   };

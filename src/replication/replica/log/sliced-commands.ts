@@ -1,3 +1,4 @@
+import { allocateLarge } from '../../../common/long-work.ts';
 import { namespaces, type StateKey, type StateStorage } from '../../store/store.ts';
 import type { MemberId } from '../../raft/types.ts';
 import { decodeEntry, encodeSlice, type Proposal, type Slice } from './envelope.ts';
@@ -46,7 +47,7 @@ export class SlicedCommands {
     if (begun?.boot !== boot || begun.id !== id || begun.bytes.length !== commandBytes) {
       if (offset !== 0) return null;
       this.#end(origin);
-      const buffer = Buffer.allocUnsafeSlow(commandBytes);
+      const buffer = allocateLarge(commandBytes);
       begun = { boot, id, bytes: buffer, arrivedBytes: 0, savedBytes: 0, savedUnder: [] };
       this.begun.set(origin, begun);
     }
