@@ -28,10 +28,10 @@ export class KeyScanner {
    * The sizes of the databases that the request has asked for, and the keys that it may have created. Both are kept up to date from their
    * first use, so that a loop of DBSIZE or SCAN does not examine all slots each time.
    */
-  #sizes: Map<number, number> | null = null;
+  readonly #sizes = new Map<number, number>();
   #created: Set<Slot> | null = null;
   /** For each prefix that has been scanned, the highest key that has earned work. */
-  #scannedThrough: Map<string, string> | null = null;
+  readonly #scannedThrough = new Map<string, string>();
 
   constructor(db: ScannedDatabase, known: KnownSlots<Slot>) {
     this.#db = db;
@@ -57,7 +57,6 @@ export class KeyScanner {
     this.#db.work.charge(COST.page);
     this.#db.accesses?.push({ right: 'read', key: own + prefix, isPrefix: true, isAllowed: true });
     const scanned = own + prefix;
-    const scannedThrough = (this.#scannedThrough ??= new Map<string, string>());
     let hiddenLeft =
       onPause !== undefined && this.#db.context.isLocal === true ? HIDDEN_PER_SCAN_MAX : Infinity;
     const continuesAfter = (key: string): boolean => {
@@ -69,8 +68,8 @@ export class KeyScanner {
     for (const part of permissions?.usablePartsOf(range) ?? [range]) {
       if (hiddenLeft <= 0) return;
       for (const [key, type] of this.#keysIn(part, continuesAfter)) {
-        if (key > (scannedThrough.get(scanned) ?? '') && this.#isStored(key)) {
-          scannedThrough.set(scanned, key);
+        if (key > (this.#scannedThrough.get(scanned) ?? '') && this.#isStored(key)) {
+          this.#scannedThrough.set(scanned, key);
           this.#db.work.earnData(1, 0);
         }
         this.#db.work.charge(COST.key);
@@ -83,7 +82,7 @@ export class KeyScanner {
 
   /** See `Database.size`. */
   get size(): number {
-    const known = this.#sizes?.get(this.#db.index);
+    const known = this.#sizes.get(this.#db.index);
     this.#db.work.examineSlots(known === undefined ? this.#db.slots.length : 0, this.#db.slots.length);
     if (known !== undefined) return known;
     const isFlushed = this.#db.isFlushed(this.#db.prefix);
@@ -97,7 +96,7 @@ export class KeyScanner {
       if (key.startsWith(this.#db.prefix))
         size += Number(type !== null) - Number(record !== undefined && !isFlushed);
     // Release 3 charges for each count of the stored keys.
-    if (this.#db.context.state.isOn) (this.#sizes ??= new Map()).set(this.#db.index, size);
+    if (this.#db.context.state.isOn) this.#sizes.set(this.#db.index, size);
     return size;
   }
 
@@ -111,12 +110,12 @@ export class KeyScanner {
   }
 
   onFlushed(): void {
-    this.#sizes?.delete(this.#db.index);
+    this.#sizes.delete(this.#db.index);
   }
 
   #resize(growth: number): void {
-    const size = this.#sizes?.get(this.#db.index);
-    if (size !== undefined) this.#sizes?.set(this.#db.index, size + growth);
+    const size = this.#sizes.get(this.#db.index);
+    if (size !== undefined) this.#sizes.set(this.#db.index, size + growth);
   }
 
   /** Scans the stored keys of this database, until `continuesAfter` returns false for a hidden one. */
