@@ -30,11 +30,12 @@ export function readmeSection({ single, local, cloud }: Parts): string {
     ...group(cloud, 'Three on a cloud disk, per second', cloudRates),
     ...group(cloud, 'The same, at 1,000 requests/s', [ordinaryCpu]),
   ];
-  const ofAll = (of: (run: Run) => unknown): string =>
-    [...new Set([single, local, cloud].flatMap((runs) => runs ?? []).map(of))].join(' or ');
+  const distinct = (of: (run: Run) => unknown): unknown[] => [
+    ...new Set([single, local, cloud].flatMap((runs) => runs ?? []).map(of)),
+  ];
+  const ofAll = (of: (run: Run) => unknown): string => distinct(of).join(' or ');
   const cores = ofAll(({ machine }) => machine.cores);
-  const isMixed =
-    new Set([single, local, cloud].flatMap((runs) => runs?.[0].machine.processor ?? [])).size > 1;
+  const isMixed = distinct(({ machine }) => machine.processor).length > 1;
   const machines = isMixed
     ? 'The groups are from different processors, so compare rates only within a group.'
     : '';
