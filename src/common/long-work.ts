@@ -12,3 +12,11 @@ export function allocateLarge(bytes: number): Buffer {
   longWork.beforeAllocation(bytes);
   return Buffer.allocUnsafeSlow(bytes);
 }
+
+/** Smaller chunks take little memory, and their requests are too cheap for a look at the clock. */
+const COUNTED_CHUNK_BYTES_MIN = 16 * 1024;
+
+/** Reports a client's input or output. No timer fires while the event loop serves a thousand sockets, each of which can have megabytes. */
+export function countChunk({ length }: Uint8Array): void {
+  if (length >= COUNTED_CHUNK_BYTES_MIN) longWork.beforeAllocation(length);
+}

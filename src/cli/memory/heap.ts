@@ -2,7 +2,7 @@
  * This directory has all settings of a server process for V8's heap and glibc's allocator (`allocator.ts`). They affect the whole
  * process, so an embedded server uses none of them. See docs/adr/0016-state-off-the-heap.md.
  */
-import { setFlagsFromString } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { beginCollection } from '../../base/begin-collection.ts';
 import { memoryUsage } from '../../base/memory-usage.ts';
 import { nodeClock } from '../../base/node-clock.ts';
@@ -44,6 +44,7 @@ export function manageHeap(bytesMax: number, heldBytes: () => number): void {
     clock: nodeClock,
     bytesMax,
     usedBytes: anonymousMemoryBytes,
+    bufferBytes: () => getHeapStatistics().external_memory,
     collect: collectNow,
   });
   longWork.beforeAllocation = checkPressure;

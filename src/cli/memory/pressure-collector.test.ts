@@ -15,6 +15,7 @@ function server(liveMib: number) {
       state.measurements++;
       return (liveMib + state.garbageMib) * MIB;
     },
+    bufferBytes: () => 0,
     collect() {
       state.collections++;
       state.garbageMib = 0;
@@ -55,4 +56,36 @@ test('announced copies are collected even if no time passes', () => {
       assert(state.garbageMib <= 17 + mib, `${state.garbageMib} MiB in copies of ${mib}`);
     }
   }
+});
+
+/** Allocates a gibibyte of short-lived buffers, whose memory the allocator never returns. */
+function churnBuffers(limitMib: number) {
+  const state = { garbageMib: 0, retainedMib: 0, collections: 0 };
+  const announce = collectUnderPressure({
+    clock: new ManualClock(),
+    bytesMax: limitMib * MIB,
+    usedBytes: () => (120 + state.retainedMib) * MIB,
+    bufferBytes: () => state.garbageMib * MIB,
+    collect() {
+      state.collections++;
+      state.garbageMib = 0;
+    },
+  });
+  for (let mib = 0; mib < 1_024; mib++) {
+    announce(MIB);
+    // V8 itself collects at about 100 MiB.
+    state.garbageMib = (state.garbageMib + 1) % 100;
+    state.retainedMib = Math.max(state.retainedMib, state.garbageMib);
+  }
+  return state;
+}
+
+test('memory that the allocator keeps does not grow from one collection to the next', () => {
+  const { retainedMib, collections } = churnBuffers(256);
+  assert(retainedMib <= 24, `${retainedMib} MiB`);
+  assert(collections <= 1_024 / 20, `${collections} collections`);
+});
+
+test('a server with ample memory leaves its buffers to V8', () => {
+  assert.equal(churnBuffers(512).collections, 0);
 });

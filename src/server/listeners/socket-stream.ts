@@ -3,6 +3,7 @@ import type { TLSSocket } from 'node:tls';
 import type { Clock } from '../../base/clock.ts';
 import { descriptorOf, setTlsReading, withDirectReads, writeDirectly } from '../../base/direct-socket.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
+import { countChunk } from '../../common/long-work.ts';
 import { writeBytesOf } from '../../common/tls/tls-buffers.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { ClientStream, StreamHandler } from './client-port.ts';
@@ -83,6 +84,7 @@ export class SocketStream implements ClientStream {
   }
 
   write(bytes: Uint8Array): void {
+    countChunk(bytes);
     const chunkBytes = this.#chunkBytes;
     const isTaken = this.#waiting.length === 0 && this.#socket.writableLength < chunkBytes;
     if (!isTaken || bytes.length > chunkBytes) {
@@ -129,7 +131,10 @@ export class SocketStream implements ClientStream {
   }
 
   #serveBytes(handler: StreamHandler): void {
-    this.#socket.on('data', (chunk) => handler.received(chunk));
+    this.#socket.on('data', (chunk) => {
+      countChunk(chunk);
+      handler.received(chunk);
+    });
   }
 
   /** Reads until the first bytes show whether the client uses HTTP/1.1. */

@@ -1,5 +1,6 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { RingQueue } from '../../../base/ring-queue.ts';
+import { countChunk } from '../../../common/long-work.ts';
 import { writeBytesOf } from '../../../common/tls/tls-buffers.ts';
 import { bodyBytesOf, headOf, Http1Request, type BodyReceiver } from './http1-request.ts';
 
@@ -44,6 +45,7 @@ export class SocketRequest extends Http1Request {
 
   receive(receiver: BodyReceiver): void {
     this.#request.on('data', (chunk: Buffer) => {
+      countChunk(chunk);
       if (!this.isOver) this.guard.run(() => receiver.received(chunk));
     });
     this.#request.on('end', () => {
@@ -137,6 +139,7 @@ export class SocketRequest extends Http1Request {
     while (this.#givenBytes < this.#chunkBytes) {
       const part = this.#waiting?.shift();
       if (part === undefined) break;
+      countChunk(part);
       this.#waitingBytes -= part.length;
       this.#givenBytes += part.length;
       response.write(part, (error) => {
@@ -159,6 +162,7 @@ export class SocketRequest extends Http1Request {
   #linger(): void {
     this.#isLingering = true;
     this.#response.flushHeaders();
+    if (!this.#isReceiving) this.#request.on('data', countChunk);
     this.#request.setTimeout(SILENT_MS_MAX, this.#endLingering).once('end', this.#endLingering).resume();
   }
 
