@@ -170,7 +170,7 @@ function checkMove(from: string, to: string, method: TakeoverPlan['method']): vo
     );
 }
 
-export const megabytes = (bytes: number): string => `${Math.round(bytes / 2 ** 20)} MiB`;
+const megabytes = (bytes: number): string => `${Math.round(bytes / 2 ** 20)} MiB`;
 
 /** Such units would stop with the earlier server, and never start again. */
 function checkDependents(unit: string, { name }: Installation): void {

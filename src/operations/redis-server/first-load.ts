@@ -1,12 +1,15 @@
 /** Decides at each start whether to load Redis's files, and loads them. */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
+import { RdbError } from '../../api/redis/rdb/format.ts';
 import { counted } from '../../base/counted.ts';
 import type { Logger } from '../../base/logger.ts';
-import { messageOf, type KvraftError } from '../../common/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
+import { lacksSpace } from '../../replication/store/backend.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
 import { OPERATOR } from '../config/layout.ts';
+import { spaceAdvice } from './load-space.ts';
 import {
   entriesIn,
   fileToLoad,
@@ -141,7 +144,7 @@ export async function load(
   const { volume, server, translation, logger } = parts;
   // An empty append-only file is valid, and the loader cannot distinguish the two.
   if (file === join(volume.directory, translation.files.snapshot) && statSync(file).size === 0)
-    throw invalid(`${file} is empty, which no snapshot is: replace or delete it`);
+    throw invalid(`${file} is empty, and so is not a valid snapshot: replace or delete it`);
   logger.info({}, `loading ${file}; until that is complete, commands that use data fail with LOADING`);
   const { loadDirectly, DirectRedis } = await import('../../migration/load/load-directly.ts');
   const target = server.directLoad();
@@ -161,6 +164,17 @@ export async function load(
   await recordLoad(plan, parts, version, summary.digest);
   target.end();
   logger.info({ keys, expired }, `loaded ${counted(keys, 'key')}`);
+}
+
+/** Adds the next steps to the error of a load that has been discarded. */
+export function loadFailure(error: KvraftError, { directory, isLoaded }: Volume): KvraftError {
+  const lines = [error.message];
+  if (lacksSpace(error)) lines.push(`The incomplete load has been removed. ${spaceAdvice(directory)}`);
+  if (error.cause instanceof RdbError && error.cause.fault !== 'newer')
+    lines.push(`Put an intact copy of Redis's files into ${directory}.`);
+  lines.push("Redis's files are unchanged, and the next start loads them from the beginning.");
+  if (isLoaded) lines.push("kvraft's earlier data is back in place: to keep it, move those files away.");
+  return new KvraftError(error.code, lines.join('\n'));
 }
 
 export async function recordLoad(

@@ -1,24 +1,21 @@
 /** Compares a running Redis with its configuration, which is all that kvraft gets. CONFIG SET can have changed it since its start. */
-import { realpathSync, statfsSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { realpathSync } from 'node:fs';
 import { ReplyError, type Commands, type RedisReply } from '../../api/collections/commands.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { hasCode, messageOf } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
-import { isReplica, parseInfo, replicasOf } from '../../migration/redis/redis-info.ts';
+import { isReplica, parseInfo, replicasOf, type RedisInfo } from '../../migration/redis/redis-info.ts';
 import { askOnce } from '../../migration/redis/redis-socket.ts';
 import { DEFAULT_USER } from '../../api/access-change.ts';
 import { bindName } from '../../server/ports/bind-address.ts';
 import type { Step } from '../install/steps.ts';
 import { failure } from '../install/system.ts';
-import { megabytes } from '../install/takeover-plan.ts';
 import { refused } from '../refused.ts';
 import type { ConfiguredUsers } from './configured-users.ts';
+import { checkSpace } from './load-space.ts';
 import type { Translation } from './translate.ts';
 
 const TIMEOUT_MS = 10_000;
-const LOAD_SPACE_FACTOR = 2;
-const LOAD_BYTES_MIN = 32 * 1024 * 1024;
 const REWRITE = 'run CONFIG REWRITE in Redis, or correct the file';
 /** Any rule makes Redis save at its stop. This one never applies before. */
 const DISTANT_RULE = '86400 1000000000';
@@ -51,7 +48,7 @@ export async function checkRunningRedis(
     appendonly: files.isAppendOnly ? 'yes' : 'no',
   };
   const names = [...Object.keys(expected), 'save'];
-  const [info, ...replies] =
+  const [infoReply, ...replies] =
     (await ask?.([['INFO'], ...names.map((name) => ['CONFIG', 'GET', name])]).catch((error: unknown) => {
       throw refused(
         hasCode(error, 'UNREACHABLE') && !/NOAUTH|WRONGPASS|invalid password/.test(messageOf(error))
@@ -67,11 +64,9 @@ export async function checkRunningRedis(
   for (const [name, value] of Object.entries(expected))
     if (actual.has(name) && decodeUtf8(actual.get(name) ?? '') !== value)
       throw refused(`the running Redis has another ${name} than its configuration: ${REWRITE}`);
-  if (typeof info === 'string') checkInfo(info);
-  checkSpace(
-    translation,
-    typeof info === 'string' ? parseInfo(info).fields.get('used_memory_dataset') : undefined,
-  );
+  const info = typeof infoReply === 'string' ? parseInfo(infoReply) : null;
+  if (info !== null) checkInfo(info);
+  checkSpace(translation, info);
   if (actual.size < names.length)
     reporter.warn(
       'cannot ask Redis for its settings: kvraft will not have those that CONFIG SET has changed',
@@ -93,20 +88,7 @@ export async function checkRunningRedis(
   return [{ what: 'make Redis save its keys at its stop', run: enable }];
 }
 
-/** A load that runs out of space has kept the clients out for nothing. Without Redis's figure, that of its snapshot has to do. */
-function checkSpace({ directory, files }: Translation, reported: string | undefined): void {
-  const dataBytes = Number(
-    reported ?? statSync(join(directory, files.snapshot), { throwIfNoEntry: false })?.size ?? 0,
-  );
-  const [needed, { bavail, bsize }] = [LOAD_SPACE_FACTOR * dataBytes + LOAD_BYTES_MIN, statfsSync(directory)];
-  if (bavail * bsize < needed)
-    throw refused(
-      `loading Redis's data needs about ${megabytes(needed)} in ${directory}, which has ${megabytes(bavail * bsize)}: add space there (docs/operations.md#size-the-disk)`,
-    );
-}
-
-function checkInfo(text: string): void {
-  const info = parseInfo(text);
+function checkInfo(info: RedisInfo): void {
   if (isReplica(info) || replicasOf(info).length > 0)
     throw refused(
       'this Redis takes part in replication, which would end: replace all its servers together (docs/redis-replicas.md), detach its replicas, or import it instead (docs/redis-migration.md)',

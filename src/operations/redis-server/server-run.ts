@@ -12,7 +12,6 @@ import type { FailureLog } from '../../common/failure-log.ts';
 import { isTmpfs } from '../../common/memory-files.ts';
 import { supports } from '../../common/releases.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
-import { lacksSpace } from '../../replication/store/backend.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { SaveAtStop } from '../../server/protocols/redis/snapshots.ts';
 import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
@@ -22,7 +21,7 @@ import { launch } from '../serve/launch.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
 import type { ConfiguredUsers } from './configured-users.ts';
 import { applyDatabases, prepareDatabases } from './databases.ts';
-import { load, planLoad, recordLoad, type LoadPlan } from './first-load.ts';
+import { load, loadFailure, planLoad, recordLoad, type LoadPlan } from './first-load.ts';
 import { LoadProgress } from './load-progress.ts';
 import { redisSource } from './own-server.ts';
 import { credentialsOf } from './replicas/contact.ts';
@@ -297,17 +296,7 @@ export async function startRun(parts: RunParts): Promise<Run> {
       await stop();
       if (plan === null || volume.isLoaded) throw error;
       volume.discardLoad();
-      if (!(error instanceof KvraftError)) throw error;
-      const earlier = volume.isLoaded
-        ? " kvraft's earlier data is back in place: to keep it, move those files away."
-        : '';
-      const space = lacksSpace(error)
-        ? `\nThe incomplete load has been removed. Give ${volume.directory} free space for at least twice the memory that Redis uses for the data.`
-        : '';
-      throw new KvraftError(
-        error.code,
-        `${error.message}${space}\nRedis's files are unchanged, and the next start loads them from the beginning.${earlier}`,
-      );
+      throw error instanceof KvraftError ? loadFailure(error, volume) : error;
     });
   const leave = async (signal: string): Promise<void> => {
     const wasServing = phase === 'serving';

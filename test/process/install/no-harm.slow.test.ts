@@ -91,7 +91,7 @@ test('--redis leaves Redis running if its data would not fit', { skip }, async (
   await machine.run('mkdir /var/lib/redis; mount -t tmpfs -o size=40m tmpfs /var/lib/redis');
   await startDebianRedis(machine, 'secret');
   await machine.run(`${REDIS} setrange large 9000000 x`);
-  assert.match((await machine.try(SWAP)).stderr, /nothing was changed: .*needs about \d+ MiB.*has 40 MiB/);
+  assert.match((await machine.try(SWAP)).stderr, /nothing was changed: .*needs about \S+ MiB.*has 40 MiB/);
   assert.equal(await programOf(machine), 'Redis');
 });
 
