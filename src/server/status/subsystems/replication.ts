@@ -158,7 +158,7 @@ const WAITING_STEPS: readonly (readonly [RegExp, string])[] = [
   [WAITS_FOR_DATA, 'wait until it has caught up, and stop no other server until then'],
   [
     new RegExp(`^${SEEKING}`),
-    'start the server that replicaof names; if this lasts, read the log of this server',
+    'check that the server in replicaof is running and accepts masterauth; if this lasts, read the log of this server',
   ],
   [/^to be stopped/, 'stop its process, and update the configuration'],
 ];
