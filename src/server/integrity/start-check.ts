@@ -22,8 +22,11 @@ const FIRST_BYTES = 256 * 1024;
 const STEP_BYTES = 4 * 1024 * 1024;
 /** One crash is usually a kill or a power loss, after which the server must return quickly. */
 const SUSPICIOUS_STARTS = 2;
-/** After this long, the server starts anyway. If it crashes again, the next start continues the verification. */
-const VERIFY_MS_MAX = 30_000;
+/**
+ * After this long, the server starts anyway. If it crashes again, the next start continues the verification for twice as long. The delay
+ * thus depends on the number of crashes, and not on the size of the state.
+ */
+const VERIFY_MS = { first: 500, max: 30_000 } as const;
 
 const startsFile = (directory: string): string => `${directory}/starts`;
 const cursorFile = (directory: string): string => `${directory}/starts.cursor`;
@@ -40,9 +43,10 @@ export async function verifyAtStart(directory: string, clock: Clock, logger: Log
   logger.warn({}, 'verifying the state, because this server has repeatedly stopped unexpectedly');
   let isComplete = false;
   try {
-    isComplete = await continueVerifying(directory, clock);
+    const limitMs = Math.min(VERIFY_MS.max, VERIFY_MS.first * 2 ** (starts - SUSPICIOUS_STARTS));
+    isComplete = await continueVerifying(directory, clock, limitMs);
   } finally {
-    if (!isComplete) saveStarts(directory, SUSPICIOUS_STARTS);
+    if (!isComplete) saveStarts(directory, starts + 1);
   }
 }
 
@@ -53,9 +57,9 @@ export function resetStarts(directory: string): void {
 }
 
 /** Returns whether it has reached the end in time. */
-async function continueVerifying(directory: string, clock: Clock): Promise<boolean> {
+async function continueVerifying(directory: string, clock: Clock, limitMs: number): Promise<boolean> {
   const file = cursorFile(directory);
-  const endMs = clock.monotonicMs() + VERIFY_MS_MAX;
+  const endMs = clock.monotonicMs() + limitMs;
   let from: StateKey = orNull(() => fs.readFileSync(file, 'latin1')) ?? '';
   for (;;) {
     const next = verifyClosedStore(`${directory}/state`, from, STEP_BYTES);
