@@ -18,6 +18,8 @@ import { HeldKeys } from '../../state/backup/held-keys.ts';
 import type { BulkLoad } from '../../state/machine/bulk-load.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import type { SavedValue } from '../../state/redis/rdb-encoder.ts';
+import { HashOrder, type LargeWriter } from '../rdb/hash-order.ts';
+import type { DirectWrites } from '../rdb/key-loader.ts';
 import { savedParts } from '../rdb/saved-parts.ts';
 
 /** A state without keys. */
@@ -35,7 +37,7 @@ const CHECKPOINT_BYTES_MIN = 8 * 1024 * 1024;
 /** A checkpoint on a full disk is retried without end, so the load polls instead of waiting for a callback. */
 const DISK_POLLING = { delayMs: 2 } as const;
 
-export class DirectRedis {
+export class DirectRedis implements DirectWrites {
   readonly databaseCount: number;
   readonly #target: LoadTarget;
   readonly #load: BulkLoad;
@@ -55,10 +57,30 @@ export class DirectRedis {
   }
 
   /** See `BulkLoad.put`. Call `keepPace` regularly. */
-  readonly put = (part: KeyPart): boolean => {
+  put(part: KeyPart): boolean {
     if (this.#target.store.isClosing) this.#target.check();
     return this.#load.put(part);
-  };
+  }
+
+  /** Fills one tree after the other, each in its own order. Redis saves the members in the order of their scores. */
+  sortedSetWriter(key: RedisKey): LargeWriter {
+    const set = this.#load.beginSortedSet(key);
+    const step = async (change: () => void): Promise<void> => {
+      await nextTurn();
+      await this.keepPace();
+      change();
+    };
+    const members = new HashOrder({
+      add: (rows) => step(() => set.addMembers(rows)),
+      finishAt: (expiresAtMs) => step(() => set.end(expiresAtMs)),
+      discard: async () => void (await this.write(key.database, [['DEL', key.name]]).catch(() => undefined)),
+    });
+    return {
+      add: (rows) => step(() => set.addRanks(rows)).then(() => members.add(rows)),
+      finishAt: (expiresAtMs) => members.finishAt(expiresAtMs),
+      discard: () => members.discard(),
+    };
+  }
 
   has({ database, name }: RedisKey): boolean {
     return this.#target.machine.redis.has(databasePrefix(database) + name);

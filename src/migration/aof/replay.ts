@@ -35,7 +35,7 @@ export class AofReplay {
   }
 
   async addFile(chunks: AsyncIterable<Chunk>): Promise<void> {
-    await using loader = new KeyLoader(this.#redis.write, this.#redis.put);
+    await using loader = new KeyLoader(this.#redis.write, this.#redis);
     for await (const { items, commands } of chunks) {
       await this.#redis.keepPace();
       await loader.add(items);

@@ -3,12 +3,15 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { aofOf } from '#test/support/aof.js';
-import { fileOf, length, listpack, string, time } from '#test/support/rdb.js';
+import { compressedRun, fileOf, length, listpack, string, time } from '#test/support/rdb.js';
 import type { RdbItem } from '../../api/redis/rdb/items.ts';
+import { createPrng } from '../../base/prng.ts';
 import { TemporaryState } from '../../backup/archive/temporary-state.ts';
 import { silentReporter } from '../../common/reporter.ts';
 import { RELEASE } from '../../common/releases.ts';
 import { encodeCommand } from '../../state/commands.ts';
+import { namespaces, prefixRange } from '../../state/format/namespaces.ts';
+import { PageStore } from '../../state/pages/pages.ts';
 import { checkState } from '../../state/saved/check-state.ts';
 import { DirectRedis, loadDirectly } from './load-directly.ts';
 
@@ -31,10 +34,9 @@ class Lines {
   }
 }
 
-/** Checks that the result is an ordinary state with the keys that the load has reported, and returns them. */
-async function loaded(contents: Buffer[], skipUnsupported = false): Promise<string> {
-  await using state = new TemporaryState('the test', new AbortController().signal);
-  const { machine, store, directory } = state;
+function openEmpty(): TemporaryState {
+  const state = new TemporaryState('the test', new AbortController().signal);
+  const { machine } = state;
   const epochMs = Date.now();
   machine.load();
   machine.upgrade(RELEASE, 0);
@@ -42,12 +44,25 @@ async function loaded(contents: Buffer[], skipUnsupported = false): Promise<stri
     encodeCommand({ command: 'clock', epochMsMin: epochMs, epochMsMax: epochMs, isAfterDowntime: false }),
     5,
   );
-  const { settings } = machine;
+  return state;
+}
+
+/** Does not end the load. */
+async function load(state: TemporaryState, contents: Buffer[], skipUnsupported: boolean) {
+  const { machine, store, directory } = state;
   const redis = new DirectRedis({ machine, store, dirtyBytesMax: 64 * 1024, check: () => state.check() });
   const file = join(directory, 'data');
   writeFileSync(file, Buffer.concat(contents));
   const options = { skipUnsupported, reporter: silentReporter, newSummary: () => new Lines() };
-  const { keys, expired, summary } = await loadDirectly(redis, file, options);
+  return { redis, ...(await loadDirectly(redis, file, options)) };
+}
+
+/** Checks that the result is an ordinary state with the keys that the load has reported, and returns them. */
+async function loaded(contents: Buffer[], skipUnsupported = false): Promise<string> {
+  await using state = openEmpty();
+  const { machine, store } = state;
+  const { settings } = machine;
+  const { redis, keys, expired, summary } = await load(state, contents, skipUnsupported);
   await redis.end();
   const stored = new Lines();
   for await (const parts of redis.parts()) stored.add(parts);
@@ -113,4 +128,82 @@ test('unsupported keys stop the load, or leave no placeholder', async () => {
     /nothing was loaded[^]*redis\/20\/far[^]*redis\/0\/j[^]*at least 21/,
   );
   assert.equal(await loaded([commands], true), '0/a=1; 1 keys, 0 expired');
+});
+
+type Member = readonly [name: string, score: number];
+
+/** In the order in which Redis saves a sorted set. */
+function randomMembers(count: number): Member[] {
+  const prng = createPrng(count);
+  const members = Array.from({ length: count }, (_, at): Member => [
+    `member ${at}`,
+    Math.round(900 * prng.float() - 450),
+  ]);
+  return members.sort(([a, first], [b, second]) => second - first || (a < b ? 1 : -1));
+}
+
+const scored = ([name, score]: Member): string => string(name) + string(String(score));
+
+/** A collection of this RDB type with the key `k`. */
+const collection = (type: string, rows: readonly string[]): string =>
+  `${type}${string('k')}${length(rows.length)}${rows.join('')}`;
+
+test('the pages of a large collection are each written about once', async (t) => {
+  const members = randomMembers(20_000);
+  const types = {
+    '\x02': members.map(([name]) => string(name)),
+    '\x03': members.map(scored),
+    '\x04': members.map(scored),
+  };
+  for (const [type, rows] of Object.entries(types)) {
+    await using state = openEmpty();
+    const { mock } = t.mock.method(PageStore.prototype, 'write');
+    await load(state, [fileOf(collection(type, rows))], false);
+    const pages = new Set(mock.calls.map(({ arguments: [, page] }) => page)).size;
+    assert(pages > 300 && mock.callCount() < 1.5 * pages, `${mock.callCount()} writes of ${pages} pages`);
+    mock.restore();
+  }
+});
+
+test('both trees of a large sorted set agree, in any order and with repeated members', async () => {
+  const members: Member[] = [['l'.repeat(9_000), 500], ...randomMembers(3_000), ['zero', -451]];
+  const repeated: Member[] = [
+    ['zero', 3],
+    ['zero', -451],
+    ['zero', 3],
+  ];
+  const byName = members.toSorted(([a], [b]) => (a < b ? -1 : 1));
+  for (const rows of [members, [...byName, ...repeated]]) {
+    await using state = openEmpty();
+    const file = fileOf(`\xfc${time(LATER_MS)}${collection('\x03', rows.map(scored))}`);
+    const { redis } = await load(state, [file], false);
+    const names = members.map(([name]) => name);
+    const reads = [
+      ['ZREVRANGE', 'k', '0', '-1'],
+      ['ZMSCORE', 'k', ...names],
+      ['ZCARD', 'k'],
+      ['PEXPIRETIME', 'k'],
+    ];
+    assert.deepEqual(await redis.read(0, reads), [
+      names,
+      members.map(([, score]) => String(score)),
+      names.length,
+      LATER_MS,
+    ]);
+    await redis.end();
+    assert.equal(checkState(state.store).stateHash, state.machine.stateHash());
+  }
+});
+
+test('a large sorted set that is skipped halfway or has expired leaves nothing', async () => {
+  const rows = randomMembers(1_200).map(scored);
+  const skipped = fileOf(collection('\x03', rows.toSpliced(1_100, 0, compressedRun(64_000) + string('1'))));
+  const expired = fileOf(`\xfc${time(5)}${collection('\x03', rows)}`);
+  for (const contents of [[skipped], [expired, aofOf('ZADD k 1 m')]]) {
+    await using state = openEmpty();
+    await (await load(state, contents, true)).redis.end();
+    await new Promise((resolve) => state.store.whenDurable(resolve));
+    assert.equal(checkState(state.store).keyCount, 0);
+    assert.deepEqual([...state.store.range(prefixRange(namespaces.page))], []);
+  }
 });

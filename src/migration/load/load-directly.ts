@@ -64,7 +64,7 @@ async function loadSnapshot<Result extends Summary>(
     new KeyFilter(destination, nowMs),
     setup.newSummary(),
   ];
-  await using loader = new KeyLoader(redis.write, redis.put);
+  await using loader = new KeyLoader(redis.write, redis);
   using progress = progressOf(setup, 'loading', 'bytes', file.size);
   let hasCommands = false;
   for await (const { items, commands } of file.read({ ...setup, onRead: progress.add })) {

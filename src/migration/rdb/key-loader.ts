@@ -11,6 +11,7 @@ import {
 import { rowBytes } from '../../api/collections/read.ts';
 import { CollectionWriter, commandsFor, partialName } from '../../api/collections/write.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { HashOrder, type LargeWriter } from './hash-order.ts';
 import { HeldStream } from './held-stream.ts';
 
 /** A request ends at either limit. */
@@ -25,26 +26,30 @@ interface Batch {
   bytes: number;
 }
 
-/** Stores a key that has a single part without commands, or returns false. */
-type Put = (part: KeyPart) => boolean;
+/** Stores keys without commands. */
+export interface DirectWrites {
+  /** Stores a key that has a single part, or returns false. */
+  put(part: KeyPart): boolean;
+  sortedSetWriter(key: RedisKey): LargeWriter;
+}
 
 export class KeyLoader implements AsyncDisposable {
   /** The number of keys that the store has acknowledged. */
   keys = 0;
   readonly #send: Send;
-  readonly #put: Put | undefined;
+  readonly #direct: DirectWrites | undefined;
   /** These never reject; `#failure` has the first error. */
   readonly #inFlight = new Set<Promise<void>>();
   #failure: { readonly error: unknown } | null = null;
   #batch: Batch | null = null;
   /** The key whose next part is expected. `written` settles when the earlier parts have been written. */
-  #large: { readonly writer: CollectionWriter; written: Promise<void> } | null = null;
+  #large: { readonly writer: LargeWriter; written: Promise<void> } | null = null;
   #stream: HeldStream | null = null;
   #canRestore: boolean | undefined;
 
-  constructor(send: Send, put?: Put) {
+  constructor(send: Send, direct?: DirectWrites) {
     this.#send = send;
-    this.#put = put;
+    this.#direct = direct;
   }
 
   /** Resolves when there is capacity for more. Rejects if an earlier write has failed. */
@@ -54,7 +59,7 @@ export class KeyLoader implements AsyncDisposable {
       if (item.kind !== 'key') continue;
       const { type, name, rows } = item;
       const isWhole = item.isFirst && !item.hasMore;
-      if (isWhole && this.#put?.(item) === true) this.keys++;
+      if (isWhole && this.#direct?.put(item) === true) this.keys++;
       else if (type === 'string') this.#addSmall(item, [['SET', name, rows[0]?.[0] as string]]);
       else if (type === 'stream') await this.#addStream(item);
       else if (isWhole) this.#addSmall(item, [['DEL', name], ...commandsFor(type, name, rows)]);
@@ -101,10 +106,7 @@ export class KeyLoader implements AsyncDisposable {
 
   /** The parts of one key are written one after another, because `send` need not keep the order of concurrent requests. */
   #addLarge(part: KeyPart, type: CollectionType): void {
-    const large = this.#large ?? {
-      writer: new CollectionWriter(this.#send, part, type),
-      written: Promise.resolve(),
-    };
+    const large = this.#large ?? { writer: this.#writerOf(part, type), written: Promise.resolve() };
     const write = async (): Promise<void> => {
       if (this.#failure !== null) return large.writer.discard();
       await large.writer.add(part.rows);
@@ -114,6 +116,13 @@ export class KeyLoader implements AsyncDisposable {
     };
     large.written = this.#track(large.written.then(write), part);
     this.#large = part.hasMore ? large : null;
+  }
+
+  /** A command changes both trees of a sorted set, and no order of its rows suits both. */
+  #writerOf(key: RedisKey, type: CollectionType): LargeWriter {
+    if (type === 'zset' && this.#direct !== undefined) return this.#direct.sortedSetWriter(key);
+    const writer = new CollectionWriter(this.#send, key, type);
+    return type === 'hash' || type === 'set' ? new HashOrder(writer) : writer;
   }
 
   async #addStream(part: KeyPart): Promise<void> {

@@ -4,7 +4,7 @@
  *
  * Until `releaseExpiry`, the databases are under a live import, so their keys do not expire, as in a Redis that is loading.
  */
-import { databaseNumbers, type Commands } from '../../api/collections/commands.ts';
+import { databaseNumbers, type Commands, type RedisKey } from '../../api/collections/commands.ts';
 import { rowBytes, scoreOf, type Row } from '../../api/collections/read.ts';
 import type { BatchCommand } from '../../api/ops.ts';
 import { Writer } from '../../api/redis/encoding.ts';
@@ -22,14 +22,16 @@ import {
   recordVersion,
   timeBase,
   transientRecords,
+  type CollectionType,
   type RecordOptions,
   type StoredType,
 } from '../format/records.ts';
 import { Collection } from '../redis/collection.ts';
 import { Dictionary } from '../redis/dictionary.ts';
 import { UNLIMITED } from '../redis/saved-pages.ts';
+import { encodeScore } from '../redis/scores.ts';
 import { SortedSet } from '../redis/sorted-set.ts';
-import { NODE_BYTES_MAX } from '../redis/tree.ts';
+import { NODE_BYTES_MAX, type Tree } from '../redis/tree.ts';
 import { Work } from '../redis/work.ts';
 import { runBatch } from '../txn/batch.ts';
 import type { Parts } from './parts.ts';
@@ -46,6 +48,17 @@ const LOAD_SETTINGS = [
 
 const COMPARED_ROWS_MAX = 32;
 const MOVED_PER_STEP = 256;
+
+/** Builds a sorted set in steps. Its key exists from the first step on, but no command can use it before the last. */
+export interface SortedSetLoad {
+  /** Fills the tree of scores. */
+  addRanks(rows: readonly Row[]): void;
+  /** Fills the tree of members, with rows that `addRanks` has had. */
+  addMembers(rows: readonly Row[]): void;
+  end(expiresAtMs: number | null): void;
+}
+
+type KeyHead = RedisKey & Pick<KeyPart, 'expiresAtMs'>;
 
 export class BulkLoad {
   readonly #parts: Parts;
@@ -81,17 +94,22 @@ export class BulkLoad {
     const { type, rows } = part;
     if (type === 'string') this.#store(part, new Writer().chars(rows[0]?.[0] as string).written(), undefined);
     else if (type === 'stream' || (type === 'hash' && rows.some(({ length }) => length > 2))) return false;
-    else {
-      const { pages } = this.#parts.redis;
-      this.#work.begin(UNLIMITED, []);
-      const collection = new Collection(type, pages, this.#work);
-      fill(collection, rows);
-      this.#store(part, collection.encode(), type);
-      collection.writePages();
-      this.#work.workingSet.end();
-      if (collection.id !== 0) pages.endBatch();
-    }
+    else this.#change(part, type, undefined, (collection) => fill(collection, rows));
     return true;
+  }
+
+  beginSortedSet({ database, name }: RedisKey): SortedSetLoad {
+    let isStarted = false;
+    const step = (expiresAtMs: number | null, change: (collection: Collection) => void): void => {
+      const record = isStarted ? this.#parts.keys.stored(databasePrefix(database) + name) : undefined;
+      isStarted = true;
+      this.#change({ database, name, expiresAtMs }, 'zset', record, change);
+    };
+    return {
+      addRanks: (rows) => step(null, (collection) => addRanks(collection, rows)),
+      addMembers: (rows) => step(null, (collection) => addMembers(collection, rows)),
+      end: (expiresAtMs) => step(expiresAtMs, () => undefined),
+    };
   }
 
   /** Runs commands as one block. With `isWrite`, they are allowed to change keys, and an error aborts them all. See `RedisExecutor.run`. */
@@ -167,7 +185,24 @@ export class BulkLoad {
     keys.announce(null);
   }
 
-  #store({ database, name, expiresAtMs }: KeyPart, value: Uint8Array, type: StoredType | undefined): void {
+  /** Changes and stores the collection of a record, or a new one. */
+  #change(
+    key: KeyHead,
+    type: CollectionType,
+    record: Uint8Array | undefined,
+    change: (collection: Collection) => void,
+  ): void {
+    const { pages } = this.#parts.redis;
+    this.#work.begin(UNLIMITED, []);
+    const collection = new Collection(type, pages, this.#work, record);
+    change(collection);
+    this.#store(key, collection.encode(), type);
+    collection.writePages();
+    this.#work.workingSet.end();
+    if (collection.id !== 0) pages.endBatch();
+  }
+
+  #store({ database, name, expiresAtMs }: KeyHead, value: Uint8Array, type: StoredType | undefined): void {
     const { keys } = this.#parts;
     const key = databasePrefix(database) + name;
     const old = keys.stored(key);
@@ -211,6 +246,23 @@ function isFlatDictionary(rows: readonly Row[]): boolean {
     bytes += rowBytes(row);
   }
   return bytes <= NODE_BYTES_MAX;
+}
+
+const storedScoreOf = (row: Row): string => encodeScore(scoreOf(row[1] as string));
+
+function addRanks({ trees }: Collection, rows: readonly Row[]): void {
+  for (const row of rows) (trees[1] as Tree).set(storedScoreOf(row) + (row[0] as string), '');
+}
+
+/** A member that a file repeats keeps one of its scores, in both trees. */
+function addMembers(collection: Collection, rows: readonly Row[]): void {
+  const members = new Dictionary(collection);
+  for (const row of rows) {
+    const [member, score] = [row[0] as string, storedScoreOf(row)];
+    const old = members.get(member);
+    if (old === undefined) members.set(member, score);
+    else if (old !== score) (collection.trees[1] as Tree).delete(score + member);
+  }
 }
 
 function fill(collection: Collection, rows: readonly Row[]): void {
