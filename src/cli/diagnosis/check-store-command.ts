@@ -59,7 +59,7 @@ export function registerCheckStore(program: Command): void {
       const path = `${directory}/state`;
       if (!nodeVfs.exists(path)) {
         throw invalid(
-          `${directory} is not a server's data directory: it has no state/. Name a directory such as data/server-0`,
+          `${directory} is not a server's data directory: it has no state/. Name a directory such as data/server-0, or kvraft/server-0 in the dir of kvraft redis-server`,
         );
       }
       Identity.checkRelease(nodeVfs, directory);
