@@ -24,6 +24,9 @@ export interface RedisAccess {
   readonly write: Send;
 }
 
+/** An interrupted command must end soon, even if the cluster does not answer. */
+const CLEANUP_MS_MAX = 2_000;
+
 interface RedisTerms {
   /** The earlier version that reads see. */
   readonly at?: number;
@@ -39,8 +42,10 @@ export function redisOf(client: Client, signal: AbortSignal, { at, ...terms }: R
     ({ database, resp: 2, commands, watched: [], at }) as const;
   const writeWith =
     (sender: Sender): Send =>
-    async (database, commands) => {
-      const { value } = await sender.write({ op: 'redis', request: requestOf(database, commands) }, options);
+    async (database, commands, purpose) => {
+      const op = { op: 'redis', request: requestOf(database, commands) } as const;
+      const outlasts = purpose === 'cleanup' && signal.aborted;
+      const { value } = await sender.write(op, outlasts ? { ...terms, timeout: CLEANUP_MS_MAX } : options);
       return answersOf(value as Uint8Array);
     };
   const send: Send = async (database, commands) => {

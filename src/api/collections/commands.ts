@@ -46,8 +46,12 @@ export type RedisReply = null | number | string | ReplyError | readonly RedisRep
 
 export type Commands = readonly (readonly string[])[];
 
-/** Runs commands in a database, and resolves with one reply for each. */
-export type Send = (database: number, commands: Commands) => Promise<readonly RedisReply[]>;
+/** Runs commands in a database, and resolves with one reply for each. A `cleanup` is sent even if the task has been interrupted. */
+export type Send = (
+  database: number,
+  commands: Commands,
+  purpose?: 'cleanup',
+) => Promise<readonly RedisReply[]>;
 
 /** Like `send`, but rejects with the first error reply. */
 export async function call(

@@ -184,7 +184,7 @@ export class CollectionWriter {
 
   /** Tries to delete the temporary key, which otherwise expires. */
   async discard(): Promise<void> {
-    await this.#send(this.#key.database, [['DEL', this.#partial]]).catch(() => undefined);
+    await this.#send(this.#key.database, [['DEL', this.#partial]], 'cleanup').catch(() => undefined);
   }
 
   /** Like `add` followed by `finish`, but a small collection takes only one request. */
@@ -236,9 +236,9 @@ export class CollectionWriter {
     try {
       return await call(this.#send, database, ...commands);
     } catch (error) {
-      // The cluster has answered, so the temporary key can stop counting against quotas now.
-      if (error instanceof KvraftError && error.outcome === 'not-applied' && !error.retryable)
-        await this.discard();
+      // After other failures, the cluster may be unreachable.
+      const isRefused = error instanceof KvraftError && error.outcome === 'not-applied' && !error.retryable;
+      if (isRefused || hasCode(error, 'ABORTED')) await this.discard();
       throw error;
     }
   }

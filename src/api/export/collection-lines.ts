@@ -94,9 +94,15 @@ export class CollectionLoader {
   async apply({ key, type, rows, hasMore, ttl }: CollectionLine): Promise<void> {
     const writer =
       this.#writers.get(key) ?? new CollectionWriter(this.#send, redisKeyOf(key) as RedisKey, type);
-    if (hasMore) this.#writers.set(key, writer);
-    else this.#writers.delete(key);
+    this.#writers.set(key, writer);
     await writer.add(rows);
-    if (!hasMore) await writer.finish(ttl, true);
+    if (hasMore) return;
+    await writer.finish(ttl, true);
+    this.#writers.delete(key);
+  }
+
+  /** Removes the temporary keys of incomplete collections. */
+  async discard(): Promise<void> {
+    await Promise.all(Array.from(this.#writers.values(), (writer) => writer.discard()));
   }
 }

@@ -99,8 +99,8 @@ export async function loadFile(client: Client, file: SourceFile, options: LoadOp
     options.onProgress(mark.offset, bytes);
   };
   options.onProgress(from.offset, bytes);
+  const collections = new CollectionLoader(redisOf(client, options.signal).write);
   try {
-    const collections = new CollectionLoader(redisOf(client, options.signal).write);
     for await (const steps of batches(checked, from)) {
       await loadCollections(collections, steps, file.name);
       // The marker never points into a collection.
@@ -109,6 +109,7 @@ export async function loadFile(client: Client, file: SourceFile, options: LoadOp
       lines += steps.length;
     }
   } catch (error) {
+    await collections.discard();
     if (!(error instanceof KvraftError) || last.lines === 0) throw error;
     const { code, outcome, message } = error;
     const position = isLines ? `line ${last.lines}` : `byte ${last.offset}`;

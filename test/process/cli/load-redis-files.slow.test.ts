@@ -5,8 +5,13 @@ import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { aofOf, directoryWith, multiPart, savedAt } from '../../support/aof.ts';
 import { kvraftIn } from '../../support/command.ts';
-import { fileOf, payloadOfRows, recordOf } from '../../support/rdb.ts';
+import { fileOf, length, payloadOfRows, recordOf, string } from '../../support/rdb.ts';
 import { redisCluster } from '../../support/redis-data.ts';
+import { CollectionLoader } from '#dist/api/export/collection-lines.js';
+import { redisOf } from '#dist/client/collections.js';
+import { connect } from '#dist/client/index.js';
+import { noProgress, silentReporter } from '#dist/common/reporter.js';
+import { loadRedisData } from '#dist/migration/load/load-redis-data.js';
 
 const DAY_MS = 86_400_000;
 const KEY = '\0\x01k\x011';
@@ -121,5 +126,48 @@ test('load takes the files of Redis', async (t) => {
       (await Promise.all(values)).map((value) => value.trim()),
       ['2', '1', '3', '3'],
     );
+  });
+});
+
+test('an interrupted load leaves no temporary key', async (t) => {
+  const { redis, ports } = await redisCluster(t);
+  await using client = await connect({ servers: [`127.0.0.1:${ports.ClientPort}`] });
+  const elements = Array.from({ length: 50_000 }, (_, at) => string(`element ${at}`));
+
+  // A list is written while it is read, and a set afterwards.
+  for (const [type, code] of Object.entries({ list: '\x01', set: '\x02' }))
+    await t.test(`of a ${type} in a snapshot`, async (t) => {
+      const dump = fileOf(recordOf(code + length(elements.length) + elements.join('')));
+      const interruption = new AbortController();
+      const update = (done: number, total: number): void => void (done > 0.8 * total && interruption.abort());
+      const reporter = { ...silentReporter, progress: () => ({ ...noProgress, update }) };
+      const { version } = await client.status();
+      await assert.rejects(
+        loadRedisData(client, directoryWith(t, { 'dump.rdb': dump }), {
+          signal: interruption.signal,
+          reporter,
+        }),
+        { code: 'ABORTED' },
+      );
+      assert((await client.status()).version > version, 'a part has been written');
+      assert.deepEqual(await redis.keys('*'), []);
+    });
+
+  await t.test('of a collection in JSON lines', async () => {
+    const interruption = new AbortController();
+    const loader = new CollectionLoader(redisOf(client, interruption.signal).write);
+    await loader.apply({
+      op: 'collection',
+      key: 'redis/0/k',
+      type: 'list',
+      rows: [['a']],
+      part: 1,
+      hasMore: true,
+      ttl: null,
+    });
+    assert.equal(await redis.dbsize(), 1);
+    interruption.abort();
+    await loader.discard();
+    assert.deepEqual(await redis.keys('*'), []);
   });
 });

@@ -27,12 +27,12 @@ interface SendOptions {
 
 export const sendRedis =
   ({ signal, ifVersion, isStale = false }: SendOptions): Send =>
-  async (db, commands) => {
+  async (db, commands, purpose) => {
     const json = { db, commands: commands.map((args) => args.map(toJson)), ifVersion };
     const path = isStale ? `v1/redis?${STALE}` : 'v1/redis';
     const { replies } = await callJson<{ readonly replies: JsonRedisReply[] }>('POST', path, {
       json,
-      signal,
+      signal: purpose === 'cleanup' ? undefined : signal,
     });
     return replies.map(answerOf);
   };

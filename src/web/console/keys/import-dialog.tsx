@@ -45,17 +45,21 @@ async function load(
     lines = [];
     bytes = 0;
   };
-  for await (const { line, operation } of operationsOf(source)) {
-    if (operation.op === 'collection') {
-      await send();
-      await collections.apply(operation);
-      if (!operation.hasMore) onProgress((done += operation.part));
-      continue;
+  try {
+    for await (const { line, operation } of operationsOf(source)) {
+      if (operation.op === 'collection') {
+        await send();
+        await collections.apply(operation);
+        if (!operation.hasMore) onProgress((done += operation.part));
+        continue;
+      }
+      batch.push(operation);
+      lines.push(line.number);
+      bytes += line.text.length;
+      if (batch.length === BATCH.operations || bytes >= BATCH.bytes) await send();
     }
-    batch.push(operation);
-    lines.push(line.number);
-    bytes += line.text.length;
-    if (batch.length === BATCH.operations || bytes >= BATCH.bytes) await send();
+  } finally {
+    await collections.discard();
   }
   await send();
   return done;
