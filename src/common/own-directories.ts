@@ -39,10 +39,14 @@ export class TemporaryDirectoryFull extends KvraftError {
   }
 }
 
-/** Throws the error of a write to a temporary file. Node.js names no path if an open file runs out of space. */
-export function failTemporaryWrite(error: unknown): never {
+/** Explains the error of a write to a temporary file. Node.js names no path if an open file runs out of space. */
+export function temporaryWriteError(error: unknown): unknown {
   const { code } = error as NodeJS.ErrnoException;
-  throw code === 'ENOSPC' || code === 'EDQUOT' ? new TemporaryDirectoryFull(error) : error;
+  return code === 'ENOSPC' || code === 'EDQUOT' ? new TemporaryDirectoryFull(error) : error;
+}
+
+export function failTemporaryWrite(error: unknown): never {
+  throw temporaryWriteError(error);
 }
 
 function isDirectory(path: string, access: number): boolean {

@@ -18,7 +18,7 @@ import { HeldKeys } from '../../state/backup/held-keys.ts';
 import type { BulkLoad } from '../../state/machine/bulk-load.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import type { SavedValue } from '../../state/redis/rdb-encoder.ts';
-import { HashOrder, type LargeWriter } from '../rdb/hash-order.ts';
+import { HashOrder, type LargeWriter, type SortProgress } from '../rdb/hash-order.ts';
 import type { DirectWrites } from '../rdb/key-loader.ts';
 import { savedParts } from '../rdb/saved-parts.ts';
 
@@ -63,18 +63,19 @@ export class DirectRedis implements DirectWrites {
   }
 
   /** Fills one tree after the other, each in its own order. Redis saves the members in the order of their scores. */
-  sortedSetWriter(key: RedisKey): LargeWriter {
+  sortedSetWriter(key: RedisKey, progress: SortProgress): LargeWriter {
     const set = this.#load.beginSortedSet(key);
     const step = async (change: () => void): Promise<void> => {
       await nextTurn();
       await this.keepPace();
       change();
     };
-    const members = new HashOrder({
+    const sorted: LargeWriter = {
       add: (rows) => step(() => set.addMembers(rows)),
       finishAt: (expiresAtMs) => step(() => set.end(expiresAtMs)),
       discard: async () => void (await this.write(key.database, [['DEL', key.name]]).catch(() => undefined)),
-    });
+    };
+    const members = new HashOrder(sorted, progress);
     return {
       add: (rows) => step(() => set.addRanks(rows)).then(() => members.add(rows)),
       finishAt: (expiresAtMs) => members.finishAt(expiresAtMs),

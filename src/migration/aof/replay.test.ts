@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { compressedRun, fileOf, itemsOf, recordOf, time } from '#test/support/rdb.js';
 import type { RdbItem } from '../../api/redis/rdb/items.ts';
+import { silentReporter } from '../../common/reporter.ts';
+import { SourceProgress } from '../progress.ts';
 import { AofReplay, TemporaryRedis, type Chunk } from './replay.ts';
 
 const LATER_MS = 4_000_000_000_000;
@@ -22,7 +24,8 @@ async function replayed(files: string | string[], base = ''): Promise<string[]> 
     if (isFirst) yield { items: itemsOf([fileOf(base)]), commands: [] };
     yield { items: [], commands: text.split('; ').map((line) => line.split(' ')) };
   }
-  for (const [at, text] of [files].flat().entries()) await replay.addFile(chunks(text, at === 0));
+  using progress = new SourceProgress(silentReporter, '', 'bytes', 0);
+  for (const [at, text] of [files].flat().entries()) await replay.addFile(chunks(text, at === 0), progress);
   const lines: string[] = [];
   for await (const items of replay.items()) lines.push(...items.map(shown));
   return replay.expiredCount === 0 ? lines : [...lines, `${replay.expiredCount} expired`];

@@ -5,6 +5,7 @@
 import type { Commands, RedisKey } from '../../api/collections/commands.ts';
 import { missingDatabase, type KeyPart, type Loss, type RdbItem } from '../../api/redis/rdb/items.ts';
 import { listLibraries, loadLibraries } from '../libraries.ts';
+import type { SortProgress } from '../rdb/hash-order.ts';
 import { KeyLoader } from '../rdb/key-loader.ts';
 import { CommandApplier } from './command-applier.ts';
 import type { DirectRedis } from './direct-redis.ts';
@@ -34,8 +35,8 @@ export class AofReplay {
     this.#applier = new CommandApplier(redis, (loss) => this.#lose(loss));
   }
 
-  async addFile(chunks: AsyncIterable<Chunk>): Promise<void> {
-    await using loader = new KeyLoader(this.#redis.write, this.#redis);
+  async addFile(chunks: AsyncIterable<Chunk>, progress: SortProgress): Promise<void> {
+    await using loader = new KeyLoader(this.#redis.write, progress, this.#redis);
     for await (const { items, commands } of chunks) {
       await this.#redis.keepPace();
       await loader.add(items);

@@ -22,7 +22,7 @@ export interface ReadOptions {
   readonly nowMs: number;
   readonly signal: AbortSignal;
   /** Receives the size of each chunk. */
-  readonly onRead?: (bytes: number) => void;
+  readonly onRead?: ((bytes: number) => void) | undefined;
 }
 
 /** All passes see the same bytes, even if a running Redis replaces, deletes or extends the file. */

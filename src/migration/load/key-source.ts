@@ -5,6 +5,7 @@ import { counted } from '../../base/counted.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { AofReplay, TemporaryRedis } from '../aof/replay.ts';
+import { SourceProgress } from '../progress.ts';
 import type { DataFile } from './data-file.ts';
 import { Survey, type Destination } from './survey.ts';
 
@@ -12,8 +13,9 @@ export interface KeySource extends AsyncDisposable {
   readonly survey: Survey;
   /** The number of expired keys that `items` omits. It can include others. */
   readonly omittedCount: number;
-  /** Reports its progress. */
-  items(): AsyncIterable<readonly RdbItem[]>;
+  /** The sum of what `items` passes to `onRead`. */
+  readonly size: { readonly unit: 'bytes' | 'keys'; readonly total: number };
+  items(onRead?: (count: number) => void): AsyncIterable<readonly RdbItem[]>;
 }
 
 export interface Setup {
@@ -42,11 +44,11 @@ async function openSnapshot(file: DataFile, setup: Setup): Promise<KeySource | n
     survey.add(items);
   }
   if (file.tornBytes > 0) return null;
-  async function* items(): AsyncGenerator<readonly RdbItem[], void> {
-    using progress = progressOf(setup, 'loading', 'bytes', file.size);
-    for await (const chunk of file.read({ ...setup, onRead: progress.add })) yield chunk.items;
+  async function* items(onRead?: (bytes: number) => void): AsyncGenerator<readonly RdbItem[], void> {
+    for await (const chunk of file.read({ ...setup, onRead })) yield chunk.items;
   }
-  return { survey, omittedCount: 0, items, [Symbol.asyncDispose]: () => Promise.resolve() };
+  const size = { unit: 'bytes', total: file.size } as const;
+  return { survey, omittedCount: 0, size, items, [Symbol.asyncDispose]: () => Promise.resolve() };
 }
 
 interface Replaying {
@@ -75,16 +77,16 @@ async function openReplay(files: readonly DataFile[], setup: Setup): Promise<Key
     await redis[Symbol.asyncDispose]();
     throw error;
   }
-  async function* items(): AsyncGenerator<readonly RdbItem[], void> {
-    using progress = progressOf(setup, 'loading', 'keys', total);
+  async function* items(onRead?: (keys: number) => void): AsyncGenerator<readonly RdbItem[], void> {
     for await (const each of replay.items()) {
       yield each;
-      progress.add(keysIn(each));
+      onRead?.(keysIn(each));
     }
   }
   return {
     survey,
     omittedCount: replay.expiredCount,
+    size: { unit: 'keys', total },
     items,
     [Symbol.asyncDispose]: () => redis[Symbol.asyncDispose](),
   };
@@ -96,10 +98,11 @@ export async function replayFiles(
   setup: Setup,
 ): Promise<void> {
   const bytes = files.reduce((sum, { size }) => sum + size, 0);
-  using progress = progressOf(setup, 'replaying', 'bytes', bytes);
+  using progress = new SourceProgress(setup.reporter, 'replaying', 'bytes', bytes);
   for (const file of files) {
     // A later command can renew a hash field that has expired by now.
-    await inFile(file, files, () => replay.addFile(file.read({ ...setup, nowMs: 0, onRead: progress.add })));
+    const chunks = file.read({ ...setup, nowMs: 0, onRead: progress.add });
+    await inFile(file, files, () => replay.addFile(chunks, progress));
     if (file.tornBytes === 0) continue;
     const fault = `${file.name} ends with an incomplete command or transaction`;
     if (file !== files.at(-1)) throw invalid(`${fault}, but is not the last file`);
@@ -123,14 +126,3 @@ export async function inFile<T>(
 
 const keysIn = (items: readonly RdbItem[]): number =>
   items.filter((item) => item.kind === 'key' && item.isFirst).length;
-
-export function progressOf(
-  { reporter }: Setup,
-  what: string,
-  unit: string,
-  total: number,
-): Disposable & { readonly add: (count: number) => void } {
-  const progress = reporter.progress(what, unit);
-  let done = 0;
-  return { add: (count) => progress.update((done += count), total), [Symbol.dispose]: () => progress.end() };
-}

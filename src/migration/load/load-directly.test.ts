@@ -7,7 +7,7 @@ import { compressedRun, fileOf, length, listpack, string, time } from '#test/sup
 import type { RdbItem } from '../../api/redis/rdb/items.ts';
 import { createPrng } from '../../base/prng.ts';
 import { TemporaryState } from '../../backup/archive/temporary-state.ts';
-import { silentReporter } from '../../common/reporter.ts';
+import { noProgress, silentReporter } from '../../common/reporter.ts';
 import { RELEASE } from '../../common/releases.ts';
 import { encodeCommand } from '../../state/commands.ts';
 import { namespaces, prefixRange } from '../../state/format/namespaces.ts';
@@ -48,12 +48,17 @@ function openEmpty(): TemporaryState {
 }
 
 /** Does not end the load. */
-async function load(state: TemporaryState, contents: Buffer[], skipUnsupported: boolean) {
+async function load(
+  state: TemporaryState,
+  contents: Buffer[],
+  skipUnsupported: boolean,
+  reporter = silentReporter,
+) {
   const { machine, store, directory } = state;
   const redis = new DirectRedis({ machine, store, dirtyBytesMax: 64 * 1024, check: () => state.check() });
   const file = join(directory, 'data');
   writeFileSync(file, Buffer.concat(contents));
-  const options = { skipUnsupported, reporter: silentReporter, newSummary: () => new Lines() };
+  const options = { skipUnsupported, reporter, newSummary: () => new Lines() };
   return { redis, ...(await loadDirectly(redis, file, options)) };
 }
 
@@ -163,6 +168,28 @@ test('the pages of a large collection are each written about once', async (t) =>
     assert(pages > 300 && mock.callCount() < 1.5 * pages, `${mock.callCount()} writes of ${pages} pages`);
     mock.restore();
   }
+});
+
+test('the progress of a load covers the writing of sorted rows, and never goes back', async (t) => {
+  const file = fileOf(
+    collection(
+      '\x02',
+      randomMembers(50_000).map(([name]) => string(name)),
+    ),
+  );
+  const { mock } = t.mock.method(PageStore.prototype, 'write');
+  const steps: (readonly [share: number, writes: number])[] = [];
+  const update = (done: number, total: number): void => void steps.push([done / total, mock.callCount()]);
+  await using state = openEmpty();
+  await load(state, [file], false, { ...silentReporter, progress: () => ({ ...noProgress, update }) });
+  const shares = steps.map(([share]) => share);
+  assert.deepEqual(
+    shares,
+    shares.toSorted((a, b) => a - b),
+  );
+  assert.equal(shares.at(-1), 1);
+  const [halfway = 0] = steps.find(([, writes]) => writes > mock.callCount() / 2) ?? [];
+  assert(halfway > 0.5 && halfway < 0.85, `${halfway} after half of the pages`);
 });
 
 test('both trees of a large sorted set agree, in any order and with repeated members', async () => {

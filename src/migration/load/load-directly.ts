@@ -6,9 +6,10 @@ import type { RdbItem } from '../../api/redis/rdb/items.ts';
 import type { DirectRedis } from '../aof/direct-redis.ts';
 import { AofReplay } from '../aof/replay.ts';
 import { DatabaseMap } from '../database-map.ts';
+import { SourceProgress } from '../progress.ts';
 import { KeyLoader } from '../rdb/key-loader.ts';
 import type { DataFile } from './data-file.ts';
-import { inFile, progressOf, replayFiles, singleFileOf, type Setup } from './key-source.ts';
+import { inFile, replayFiles, singleFileOf, type Setup } from './key-source.ts';
 import {
   describeAge,
   KeyFilter,
@@ -64,8 +65,8 @@ async function loadSnapshot<Result extends Summary>(
     new KeyFilter(destination, nowMs),
     setup.newSummary(),
   ];
-  await using loader = new KeyLoader(redis.write, redis);
-  using progress = progressOf(setup, 'loading', 'bytes', file.size);
+  using progress = new SourceProgress(reporter, 'loading', 'bytes', file.size);
+  await using loader = new KeyLoader(redis.write, progress, redis);
   let hasCommands = false;
   for await (const { items, commands } of file.read({ ...setup, onRead: progress.add })) {
     if ((hasCommands = commands.length > 0)) break;

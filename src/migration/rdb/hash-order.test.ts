@@ -5,6 +5,8 @@ import { test, type TestContext } from 'node:test';
 import { inParts, isPartFull, rowBytes, type Row } from '../../api/collections/read.ts';
 import { hashText } from '../../api/redis/encoding.ts';
 import { createPrng } from '../../base/prng.ts';
+import { silentReporter } from '../../common/reporter.ts';
+import { SourceProgress } from '../progress.ts';
 import { HashOrder } from './hash-order.ts';
 
 const RUN_BYTES = 32 * 1024;
@@ -18,7 +20,8 @@ function randomRows(seed: number, count: number): Row[] {
 }
 
 /** Checks that the writer gets each row once, in parts that fit, and returns their order. */
-async function written(rows: readonly Row[]): Promise<Row[]> {
+async function written(rows: readonly Row[], reporter = silentReporter): Promise<Row[]> {
+  using progress = new SourceProgress(reporter, '', 'bytes', 0);
   const result: Row[] = [];
   const ends: (number | null)[] = [];
   const add = (part: readonly Row[]): Promise<void> => {
@@ -27,7 +30,7 @@ async function written(rows: readonly Row[]): Promise<Row[]> {
     return Promise.resolve(void result.push(...part));
   };
   const finishAt = (atMs: number | null): Promise<void> => Promise.resolve(void ends.push(atMs));
-  const order = new HashOrder({ add, finishAt, discard: () => assert.fail() }, RUN_BYTES);
+  const order = new HashOrder({ add, finishAt, discard: () => assert.fail() }, progress, RUN_BYTES);
   for await (const part of inParts([rows])) await order.add(part.rows);
   await order.finishAt(7);
   assert.deepEqual(ends, [7]);
@@ -77,7 +80,10 @@ for (const failing of [1, 2, 4])
       appendFileSync(file, fails ? bytes.slice(0, 100) : bytes);
       if (fails) throw Object.assign(new Error('no space'), { code: 'ENOSPC' });
     });
-    const descents = descentsOf(await written(randomRows(failing, 6_000)));
+    const warnings: string[] = [];
+    const reporter = { ...silentReporter, warn: (line: string) => void warnings.push(line) };
+    const descents = descentsOf(await written(randomRows(failing, 6_000), reporter));
+    assert.match(warnings.join('\n'), /^large collections load more slowly, .* is full: .*TMPDIR$/);
     assert(descents > 0 && descents <= 2 * writes, `${descents} descents after ${writes} writes`);
   });
 
@@ -89,7 +95,11 @@ test('the temporary file is closed after a failure and a discard', async (t) => 
     (order: HashOrder) => assert.rejects(order.finishAt(null), /refused/),
     (order: HashOrder) => assert.rejects(order.add([['x'.repeat(5_000)]]), /refused/),
   ]) {
-    const order = new HashOrder({ add: refuse, finishAt: done, discard: done }, 1);
+    const order = new HashOrder(
+      { add: refuse, finishAt: done, discard: done },
+      new SourceProgress(silentReporter, '', 'bytes', 0),
+      1,
+    );
     await order.add([['a']]);
     const before = closes.callCount();
     await end(order);

@@ -13,10 +13,14 @@ import { inParts, rowBytes, type Row } from '../../api/collections/read.ts';
 import type { CollectionWriter } from '../../api/collections/write.ts';
 import { hashText, writeChars } from '../../api/redis/encoding.ts';
 import { textOfPart } from '../../base/byte-strings.ts';
-import { openTemporaryFile } from '../../common/own-directories.ts';
+import { messageOf } from '../../common/errors.ts';
+import { openTemporaryFile, temporaryWriteError } from '../../common/own-directories.ts';
+import type { SourceProgress } from '../progress.ts';
 
 /** Writes a collection that has several parts. */
 export type LargeWriter = Pick<CollectionWriter, 'add' | 'finishAt' | 'discard'>;
+
+export type SortProgress = Pick<SourceProgress, 'hold' | 'cannotSort'>;
 
 /** The buffer stays below twice this size, which `OFFSETS` must cover. */
 const RUN_BYTES = 4 * 1024 * 1024;
@@ -39,22 +43,29 @@ interface Run {
   readonly offsets: Uint32Array;
 }
 
+const bytesOf = (rows: readonly Row[]): number => rows.reduce((sum, row) => sum + rowBytes(row), 0);
+
 export class HashOrder implements LargeWriter {
   readonly #writer: LargeWriter;
+  readonly #progress: SortProgress;
   readonly #runBytes: number;
   readonly #runs: Run[] = [];
   #file: number | null = null;
   #buffer = Buffer.alloc(0);
   #used = 0;
+  /** The size of the rows that the writer has yet to get. */
+  #heldBytes = 0;
 
-  constructor(writer: LargeWriter, runBytes = RUN_BYTES) {
+  constructor(writer: LargeWriter, progress: SortProgress, runBytes = RUN_BYTES) {
     this.#writer = writer;
+    this.#progress = progress;
     this.#runBytes = runBytes;
   }
 
   /** Takes the rows of one part. */
   async add(rows: readonly Row[]): Promise<void> {
     const large: Row[] = [];
+    this.#hold(bytesOf(rows));
     for (const row of rows) {
       const bytes = rowBytes(row);
       if (bytes > SORTED_ROW_BYTES_MAX) large.push(row);
@@ -70,6 +81,7 @@ export class HashOrder implements LargeWriter {
   }
 
   discard(): Promise<void> {
+    this.#hold(-this.#heldBytes);
     this.#clear();
     return this.#writer.discard();
   }
@@ -132,7 +144,8 @@ export class HashOrder implements LargeWriter {
       appendFileSync(file, bytes);
       // An earlier write can have failed halfway.
       this.#runs.push({ start: fstatSync(file).size - bytes.length, offsets });
-    } catch {
+    } catch (error) {
+      this.#progress.cannotSort(messageOf(temporaryWriteError(error)));
       return false;
     }
     this.#used = 0;
@@ -170,11 +183,19 @@ export class HashOrder implements LargeWriter {
   /** No other method is called after a failure, so this closes the file then. */
   async #write(groups: Iterable<readonly Row[]>): Promise<void> {
     try {
-      for await (const { rows } of inParts(groups)) await this.#writer.add(rows);
+      for await (const { rows } of inParts(groups)) {
+        await this.#writer.add(rows);
+        this.#hold(-bytesOf(rows));
+      }
     } catch (error) {
       this.#clear();
       throw error;
     }
+  }
+
+  #hold(bytes: number): void {
+    this.#heldBytes += bytes;
+    this.#progress.hold(bytes);
   }
 
   #clear(): void {

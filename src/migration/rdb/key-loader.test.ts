@@ -5,6 +5,8 @@ import { compressedRun, fileOf, itemsOf, length, payloadOfRows, recordOf, time }
 import { EPOCH_MS, Redis } from '#test/support/state/redis/redis.js';
 import { textOf } from '../../base/byte-strings.ts';
 import { parseAnswer, type RedisReply, type Send } from '../../api/collections/commands.ts';
+import { silentReporter } from '../../common/reporter.ts';
+import { SourceProgress } from '../progress.ts';
 import { KeyLoader } from './key-loader.ts';
 
 /** Returns the number of requests, and the most that were in flight. */
@@ -19,7 +21,7 @@ async function load(redis: Redis, records: string): Promise<[requests: number, c
       textOf(redis.send({ database, commands, watched: [] }).value as Uint8Array),
     ) as RedisReply[];
   };
-  await using loader = new KeyLoader(send);
+  await using loader = new KeyLoader(send, new SourceProgress(silentReporter, '', 'bytes', 0));
   await loader.add(itemsOf([fileOf(records)]));
   await loader.finish();
   return [requests, concurrent];

@@ -11,7 +11,7 @@ import {
 import { rowBytes } from '../../api/collections/read.ts';
 import { CollectionWriter, commandsFor, partialName } from '../../api/collections/write.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { HashOrder, type LargeWriter } from './hash-order.ts';
+import { HashOrder, type LargeWriter, type SortProgress } from './hash-order.ts';
 import { HeldStream } from './held-stream.ts';
 
 /** A request ends at either limit. */
@@ -30,13 +30,14 @@ interface Batch {
 export interface DirectWrites {
   /** Stores a key that has a single part, or returns false. */
   put(part: KeyPart): boolean;
-  sortedSetWriter(key: RedisKey): LargeWriter;
+  sortedSetWriter(key: RedisKey, progress: SortProgress): LargeWriter;
 }
 
 export class KeyLoader implements AsyncDisposable {
   /** The number of keys that the store has acknowledged. */
   keys = 0;
   readonly #send: Send;
+  readonly #progress: SortProgress;
   readonly #direct: DirectWrites | undefined;
   /** These never reject; `#failure` has the first error. */
   readonly #inFlight = new Set<Promise<void>>();
@@ -47,8 +48,9 @@ export class KeyLoader implements AsyncDisposable {
   #stream: HeldStream | null = null;
   #canRestore: boolean | undefined;
 
-  constructor(send: Send, direct?: DirectWrites) {
+  constructor(send: Send, progress: SortProgress, direct?: DirectWrites) {
     this.#send = send;
+    this.#progress = progress;
     this.#direct = direct;
   }
 
@@ -120,9 +122,10 @@ export class KeyLoader implements AsyncDisposable {
 
   /** A command changes both trees of a sorted set, and no order of its rows suits both. */
   #writerOf(key: RedisKey, type: CollectionType): LargeWriter {
-    if (type === 'zset' && this.#direct !== undefined) return this.#direct.sortedSetWriter(key);
+    if (type === 'zset' && this.#direct !== undefined)
+      return this.#direct.sortedSetWriter(key, this.#progress);
     const writer = new CollectionWriter(this.#send, key, type);
-    return type === 'hash' || type === 'set' ? new HashOrder(writer) : writer;
+    return type === 'hash' || type === 'set' ? new HashOrder(writer, this.#progress) : writer;
   }
 
   async #addStream(part: KeyPart): Promise<void> {

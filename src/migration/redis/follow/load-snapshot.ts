@@ -3,6 +3,7 @@ import type { RdbItem } from '../../../api/redis/rdb/items.ts';
 import { counted } from '../../../base/counted.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { loadLibraries } from '../../libraries.ts';
+import { SourceProgress } from '../../progress.ts';
 import { KeyLoader } from '../../rdb/key-loader.ts';
 import { Losses } from '../../rdb/losses.ts';
 import type { Spool } from '../../spool.ts';
@@ -39,30 +40,35 @@ export async function loadSnapshot(
   link: Pick<ReplicationLink, 'fault'>,
   ends: LiveEnds,
 ): Promise<number> {
-  const { target, reporter } = ends;
-  const [reader, progress] = [new RdbReader(), reporter.progress('copying', 'bytes')];
-  const bytes = file.unreadBytes;
-  let reported: string | null = null;
-  await using loader = new KeyLoader(target.write);
-  let database = 0;
-  try {
-    for await (const chunk of file) {
-      const items = reader.push(chunk).filter((item) => isWanted(item, ends));
-      for (const item of items)
-        if (item.kind === 'aux' && item.name === 'repl-stream-db') database = Math.max(0, Number(item.value));
-      const libraries = items.filter((item) => item.kind === 'library');
-      const lines = Losses.linesOf(await loadLibraries(target, libraries));
-      if (lines.length > 0) throw new KvraftError('ABORTED', `cannot copy ${lines.join('; ')}`);
-      await loader.add(items);
-      progress.update(bytes - file.unreadBytes, bytes);
-      if (link.fault !== null && link.fault !== reported)
-        reporter.warn(`new changes are not being received: ${(reported = link.fault)}`);
-    }
-    reader.end();
-    await loader.finish();
-  } finally {
-    progress.end();
-  }
-  reporter.notice(`copied ${counted(loader.keys, 'key')}`);
+  const { keys, database } = await writeKeys(file, link, ends);
+  ends.reporter.notice(`copied ${counted(keys, 'key')}`);
   return database;
+}
+
+async function writeKeys(
+  file: Spool,
+  link: Pick<ReplicationLink, 'fault'>,
+  ends: LiveEnds,
+): Promise<{ readonly keys: number; readonly database: number }> {
+  const { target, reporter } = ends;
+  const reader = new RdbReader();
+  let reported: string | null = null;
+  let database = 0;
+  using progress = new SourceProgress(reporter, 'copying', 'bytes', file.unreadBytes);
+  await using loader = new KeyLoader(target.write, progress);
+  for await (const chunk of file) {
+    progress.add(chunk.length);
+    const items = reader.push(chunk).filter((item) => isWanted(item, ends));
+    for (const item of items)
+      if (item.kind === 'aux' && item.name === 'repl-stream-db') database = Math.max(0, Number(item.value));
+    const libraries = items.filter((item) => item.kind === 'library');
+    const lines = Losses.linesOf(await loadLibraries(target, libraries));
+    if (lines.length > 0) throw new KvraftError('ABORTED', `cannot copy ${lines.join('; ')}`);
+    await loader.add(items);
+    if (link.fault !== null && link.fault !== reported)
+      reporter.warn(`new changes are not being received: ${(reported = link.fault)}`);
+  }
+  reader.end();
+  await loader.finish();
+  return { keys: loader.keys, database };
 }
