@@ -37,26 +37,30 @@ async function fill(cluster: ProcessCluster, id: number, disk: SmallDisk): Promi
   disk.keepFull();
 }
 
-/** Fills the disks while a write is only in the log, so that its checkpoint fails. Returns the number of acknowledged writes. */
+/**
+ * Fills the disks of all servers while a write is only in the log, so that their checkpoints fail. Returns the number of acknowledged
+ * writes.
+ */
 async function writeUntilRefused(
   cluster: ProcessCluster,
   server: number,
   disks: readonly SmallDisk[],
 ): Promise<number> {
   const client = await cluster.client(server);
-  const hasSettled = async () => {
-    const status = await cluster.status(server);
+  const hasSettled = async (id: number) => {
+    const status = await cluster.status(id);
     return status?.refusal !== '' || status.unflushedBytes === 0 ? status : null;
   };
   let written = 0;
-  // The checkpoint can come before the disk is full.
-  await until('a checkpoint fails', async () => {
+  // A checkpoint can come before its disk is full. That server would accept the next write, if it is or becomes the leader.
+  await until('all checkpoints fail', async () => {
     for (const disk of disks) disk.free();
     for (const disk of disks) disk.fill(32 * MIB);
     if (!(await client.set(`key-${written}`, value)).startsWith('OK ')) return false;
     written++;
     for (const disk of disks) disk.keepFull();
-    return (await until('the checkpoint has ended', hasSettled)).refusal !== '';
+    const settled = cluster.ids.map((id) => until('the checkpoint has ended', () => hasSettled(id)));
+    return (await Promise.all(settled)).every(({ refusal }) => refusal !== '');
   });
   const began = performance.now();
   assert.equal(await client.set('refused', value), 'ERR_INTERNAL');
