@@ -113,8 +113,8 @@ async function revertCollection(
   const plain = redisOf(client, signal);
   // A fence holds while its key has this version, whether or not the key is a lock.
   const fenced = now === null ? plain : redisOf(client, signal, { fence: { lock: key, token: now.version } });
-  const write: Send = (database, commands) =>
-    (commands.some(([name]) => name === 'RENAME') ? fenced : plain).write(database, commands);
+  const write: Send = (database, commands, purpose) =>
+    (commands.some(([name]) => name === 'RENAME') ? fenced : plain).write(database, commands, purpose);
   const leftMs = (): number | null => (ttlMs === Infinity ? null : endMs - performance.now());
   try {
     const to = { ...source, write, replaces: now !== null, ttlMs: leftMs, persistsFields };
