@@ -108,14 +108,14 @@ export function destinationOf(name: string, args: Args): number | null {
   return at === null ? null : Number(args[at]);
 }
 
-/** Removes the conditions from the options of SET or MSETEX. Of repeated expiry times, Valkey makes only the last absolute. */
+/** Removes the conditions from the options of SET, MSETEX or HSETEX. Of repeated expiry times, Valkey makes only the last absolute. */
 function expiryOptions(options: Args): string[] {
   let kept: string[] = [];
   for (let at = 0; at < options.length; at++) {
     const option = options[at] as string;
     if (/^ifd?(eq|ne)$/i.test(option)) at++;
     else if (/^[ep]x(at)?$/i.test(option)) kept = options.slice(at++, at + 1);
-    else if (!/^(nx|xx|get)$/i.test(option)) kept.push(option);
+    else if (!/^(f?[nx]x|get)$/i.test(option)) kept.push(option);
   }
   return kept;
 }
@@ -134,7 +134,7 @@ function splitFields(args: Args, width: number): { readonly options: Args; reado
 
 function hsetex(args: Args): Commands {
   const { options, fields } = splitFields(args, 2);
-  const expiry = options.filter((option) => !/^f?[nx]x$/i.test(option));
+  const expiry = expiryOptions(options);
   const head = args.slice(0, 2);
   return [expiry.length === 0 ? head.with(0, 'HSET').concat(fields.slice(2)) : head.concat(expiry, fields)];
 }
@@ -173,12 +173,19 @@ function xdelex(args: Args): Commands {
   return [wordOf(word) === 'ids' && !ids.some(isPolicy) ? ['XDEL', args[1] as string, ...ids] : args];
 }
 
+/** Redis uses only the low 32 bits of the index, so it takes 4294967295 for -1. */
+function lset(args: Args): Commands {
+  const [, , index = ''] = args;
+  return [/^-?\d+$/.test(index) ? args.with(2, String(BigInt.asIntN(32, BigInt(index)))) : args];
+}
+
 const REWRITES = new Map<string, (args: Args) => Commands>([
   ['set', (args) => [args.slice(0, 3).concat(expiryOptions(args.slice(3)))]],
   ['msetex', msetex],
   ['pexpireat', (args) => [args.slice(0, 3)]],
   ['delex', ([, key = '']) => [['DEL', key]]],
   ['hgetdel', ([, key = '', , , ...fields]) => [['HDEL', key, ...fields]]],
+  ['lset', lset],
   ['hsetex', hsetex],
   ['hpexpireat', hpexpireat],
   ['xadd', exactTrim],
