@@ -1,4 +1,4 @@
-import type { Reporter } from '../common/reporter.ts';
+import type { Progress, Reporter } from '../common/reporter.ts';
 
 /** Reading a row of a large collection is about half of its work, and writing it after the sort is the rest. */
 const HELD_SHARE = 1 / 2;
@@ -6,7 +6,7 @@ const HELD_SHARE = 1 / 2;
 /** The progress of a load or an import. It never goes back. */
 export class SourceProgress implements Disposable {
   readonly #reporter: Reporter;
-  readonly #progress: ReturnType<Reporter['progress']>;
+  readonly #progress: Progress;
   readonly #total: number;
   readonly #heldShare: number;
   #done = 0;

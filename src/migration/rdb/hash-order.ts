@@ -43,8 +43,6 @@ interface Run {
   readonly offsets: Uint32Array;
 }
 
-const bytesOf = (rows: readonly Row[]): number => rows.reduce((sum, row) => sum + rowBytes(row), 0);
-
 export class HashOrder implements LargeWriter {
   readonly #writer: LargeWriter;
   readonly #progress: SortProgress;
@@ -65,12 +63,14 @@ export class HashOrder implements LargeWriter {
   /** Takes the rows of one part. */
   async add(rows: readonly Row[]): Promise<void> {
     const large: Row[] = [];
-    this.#hold(bytesOf(rows));
+    let total = 0;
     for (const row of rows) {
       const bytes = rowBytes(row);
+      total += bytes;
       if (bytes > SORTED_ROW_BYTES_MAX) large.push(row);
       else this.#encode(row, bytes);
     }
+    this.#hold(total);
     if (large.length > 0) await this.#write([large]);
     if (this.#used >= this.#runBytes && !this.#endRun()) await this.#drain();
   }
@@ -185,7 +185,7 @@ export class HashOrder implements LargeWriter {
     try {
       for await (const { rows } of inParts(groups)) {
         await this.#writer.add(rows);
-        this.#hold(-bytesOf(rows));
+        this.#hold(-rows.reduce((sum, row) => sum + rowBytes(row), 0));
       }
     } catch (error) {
       this.#clear();
