@@ -93,8 +93,8 @@ export class ImportTarget implements RedisAccess {
   }
 
   /** Rejects, and changes nothing, if any command fails. Replies other than integers become `OK`. */
-  readonly write: Send = async (database, commands) =>
-    (await this.#call(database, [[IMPORT.apply, this.#token], ...commands])).slice(1);
+  readonly write: Send = async (database, commands, purpose) =>
+    (await this.#call(database, [[IMPORT.apply, this.#token], ...commands], purpose)).slice(1);
 
   /** Like `write` in database 0, and stores the checkpoint in the same transaction. The replies are missing if the session was lost. */
   async advance(next: Checkpoint, commands: Commands = []): Promise<readonly RedisReply[]> {
@@ -132,9 +132,9 @@ export class ImportTarget implements RedisAccess {
     await this.#call(0, [[IMPORT.end, this.#token]]);
   }
 
-  async #call(database: number, commands: Commands): Promise<readonly RedisReply[]> {
+  async #call(...request: Parameters<Send>): Promise<readonly RedisReply[]> {
     try {
-      const replies = await this.#write(database, commands);
+      const replies = await this.#write(...request);
       if (replies[0] instanceof ReplyError) throw replies[0];
       return replies;
     } catch (error) {

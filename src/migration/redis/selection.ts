@@ -64,8 +64,8 @@ export class Selection {
     };
     const through =
       (next: Send): Send =>
-      (database, commands) =>
-        next(map.targetOf(database), commands.map(translate));
+      (database, commands, purpose) =>
+        next(map.targetOf(database), commands.map(translate), purpose);
     return { send: through(send), write: through(write) };
   }
 }

@@ -7,11 +7,17 @@ import { aofOf, directoryWith, multiPart, savedAt } from '../../support/aof.ts';
 import { kvraftIn } from '../../support/command.ts';
 import { fileOf, length, payloadOfRows, recordOf, string } from '../../support/rdb.ts';
 import { redisCluster } from '../../support/redis-data.ts';
+import { CollectionWriter } from '#dist/api/collections/write.js';
 import { CollectionLoader } from '#dist/api/export/collection-lines.js';
 import { redisOf } from '#dist/client/collections.js';
 import { connect } from '#dist/client/index.js';
 import { noProgress, silentReporter } from '#dist/common/reporter.js';
+import { DatabaseMap } from '#dist/migration/database-map.js';
 import { loadRedisData } from '#dist/migration/load/load-redis-data.js';
+import { ImportHealth } from '#dist/migration/redis/follow/health.js';
+import { waitingAccess } from '#dist/migration/redis/follow/waiting-access.js';
+import { ImportTarget } from '#dist/migration/redis/import-target.js';
+import { Selection } from '#dist/migration/redis/selection.js';
 
 const DAY_MS = 86_400_000;
 const KEY = '\0\x01k\x011';
@@ -168,6 +174,20 @@ test('an interrupted load leaves no temporary key', async (t) => {
     assert.equal(await redis.dbsize(), 1);
     interruption.abort();
     await loader.discard();
+    assert.deepEqual(await redis.keys('*'), []);
+  });
+
+  await t.test('of a live import into another database', async () => {
+    const interruption = new AbortController();
+    const health = new ImportHealth(redisOf(client, t.signal).write);
+    const kvraft = waitingAccess(client, interruption.signal, 30_000, silentReporter, health);
+    const target = new ImportTarget(kvraft, new Selection([1], new DatabaseMap([[1, 0]])));
+    await target.begin();
+    const writer = new CollectionWriter(target.write, { database: 1, name: 'k' }, 'list');
+    await writer.add([['a']]);
+    assert.equal(await redis.dbsize(), 1);
+    interruption.abort();
+    await writer.discard();
     assert.deepEqual(await redis.keys('*'), []);
   });
 });

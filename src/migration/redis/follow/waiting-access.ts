@@ -34,7 +34,7 @@ export function waitingAccess(
   };
   const waiting =
     (send: Send): Send =>
-    (database, commands) =>
+    (database, commands, purpose) =>
       retry(
         () => {
           const timer = setInterval(
@@ -42,7 +42,7 @@ export function waitingAccess(
             timerDelay(timeoutMs),
             'the cluster is unavailable or overloaded',
           );
-          return send(database, commands).finally(() => clearInterval(timer));
+          return send(database, commands, purpose).finally(() => clearInterval(timer));
         },
         {
           signal,
