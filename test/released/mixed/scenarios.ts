@@ -6,7 +6,7 @@ import { MixedCluster, SHORT_LOG, type Engine } from './mixed-cluster.ts';
 import { fullPlan, rollingUpgrade, shortPlan } from './rolling-upgrade.ts';
 import { Program } from '../../support/command.ts';
 import { soak } from '../../support/full.ts';
-import { executableOf } from '../../support/processes.ts';
+import { executableOf, until } from '../../support/processes.ts';
 import { releasedBuild, type Released } from '../../support/released.ts';
 import { root } from '../../support/root.ts';
 
@@ -37,13 +37,18 @@ async function loseServers(cluster: MixedCluster, load: Load): Promise<void> {
   }
 }
 
-/** The servers' state hashes, as reported by the given build's `kvraft status`. */
-async function stateHashes(build: string, cluster: MixedCluster): Promise<string[]> {
+/**
+ * The servers' state hashes at one log index, as reported by the given build's `kvraft status`. The state still
+ * changes after the clients have stopped, because their keys expire.
+ */
+function stateHashes(build: string, cluster: MixedCluster): Promise<string[]> {
   const args = ['status', '--json', '--config', cluster.servers.configFile];
-  const { stdout } = await new Program(executableOf(build), args).ended();
-  return (JSON.parse(stdout) as { servers: { stateHash: string }[] }).servers.map(
-    ({ stateHash }) => stateHash,
-  );
+  return until('kvraft status reports the same index for all servers', async () => {
+    const { stdout } = await new Program(executableOf(build), args).ended();
+    const { servers } = JSON.parse(stdout) as { servers: { lastApplied: number; stateHash: string }[] };
+    const indexes = new Set(servers.map(({ lastApplied }) => lastApplied));
+    return indexes.size === 1 && servers.map(({ stateHash }) => stateHash);
+  });
 }
 
 export function testShortUpgrade(from: Released, engine: Engine, skip: string | false): void {
@@ -83,6 +88,7 @@ export function testLongUpgrades(from: Released, engine: Engine, skip: string | 
       await cluster.servers.converged();
       for (const build of [released, today]) {
         const hashes = await stateHashes(build, cluster);
+        assert.match(hashes[0] ?? '', /^[0-9a-f]{16}$/);
         assert.deepEqual(hashes, Array(3).fill(hashes[0]), `as reported by ${build}`);
       }
     },
