@@ -260,6 +260,8 @@ export class Integrity {
     if (clusterId === '' || identity.clusterId !== clusterId) return 'it has no data of this cluster';
     const statuses = await statusesOf<ServerStatus>(otherServers(this.#setup));
     if (successorOf(clusterId, statuses) === undefined) return 'it does not reach the recovered server';
+    // The port stays open while a leader hands over, but no rebuild would follow.
+    if (this.#isStopped) return 'it is stopping';
     const obstacle = verdictObstacle(verdicts) || spaceObstacle(this.#dataDirectory);
     const error = new KvraftError('WRONG_CLUSTER', 'kvraft recover --skip-entry has replaced its cluster');
     if (obstacle === '')

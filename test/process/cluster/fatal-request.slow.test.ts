@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect, type Client } from 'kvraft/client';
 import type { Problem } from '#dist/api/http/problems.js';
+import { askAdmin } from '#dist/replication/net/admin-client.js';
 import { commandIn, kvraft, type CommandResult } from '../../support/command.ts';
 import { restorable, startBackup } from '../../support/continuous-backup.ts';
 import {
@@ -152,6 +153,31 @@ test('the primary-backup engine skips a request, and rebuilds its monitors', { s
   await cluster.converged();
   assert.deepEqual(await valuesOf(cluster, 'after', 'counter'), ['2', POISON]);
   assert.equal((await run(cluster, 'status', '--wait')).code, 0);
+});
+
+test('a server that is stopping for its rebuild does not accept or audit another', { skip }, async () => {
+  await using cluster = await ProcessCluster.create(3, SETTINGS);
+  for (const id of cluster.ids) cluster.configure(id, { auditLog: { file: `audit-${id}.log` } });
+  await startWithPoison(cluster);
+  const { clusterId } = await cluster.converged();
+  await cluster.kill('SIGTERM', ...cluster.ids);
+  assert.equal((await run(cluster, 'recover', '0', '--yes')).code, 0);
+  cluster.start(1, 2);
+  const id = await cluster.leader();
+  cluster.start(0);
+  await until('the recovered server leads', async () => (await cluster.status(0))?.role === 'leader');
+
+  // The leader keeps its port open while it waits for this follower to take over.
+  await cluster.kill('SIGKILL', 3 - id);
+  const port = { host: '127.0.0.1', port: cluster.address(id).LogPort, timeoutMs: 20_000 };
+  const ask = () => askAdmin(port, { ask: 'rebuild', clusterId }).catch(() => null);
+  assert.deepEqual(await ask(), { refusal: '' });
+  await until('the server has joined the new cluster', async () => {
+    assert.notDeepEqual(await ask(), { refusal: '' });
+    return (await cluster.status(0))?.voters.includes(id);
+  });
+  const audit = readFileSync(join(cluster.folder, `audit-${id}.log`), 'utf8');
+  assert.equal(audit.match(/"action":"rebuild"/g)?.length, 1);
 });
 
 for (const ids of [[2], [1, 2]])

@@ -130,7 +130,8 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       assert.doesNotMatch(hidden, /xadd|jobs|ada/);
       assert.match(await runBlock(), named);
       const audit = servers.ids.map((id) => readFileSync(join(cwd, `audit-${id}.log`), 'utf8')).join('');
-      assert.equal(audit.match(/"action":"(skip-entry|rebuild)"/g)?.length, 3);
+      const actions = audit.match(/(?<="action":")(skip-entry|rebuild)(?=")/g) ?? [];
+      assert.deepEqual(actions.toSorted(), ['rebuild', 'rebuild', 'skip-entry']);
     },
   },
   'A majority is lost': {
