@@ -1,6 +1,7 @@
 /** Finds the servers that run on this Linux machine, whatever has started them. */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { poll } from '../../base/retry.ts';
 import { DEFAULT_CONFIG } from '../config/layout.ts';
 import { argumentsOf, openFilesOf, pathFrom, processIds, unitOf, variablesOf } from './processes.ts';
 
@@ -8,6 +9,10 @@ const SERVER_COMMANDS = ['server', 'redis-server', 'dev', 'pod'];
 /** The launcher sets the other variable for itself. */
 const SETTING = /^KVRAFT_(?!SIGNALS_IGNORED$)/;
 const DATA_FILE = /^(\/.*\/server-\d+)\/(?:log|state)\//;
+const PROGRAM = /\bkvraft(?:\.js)?$/;
+/** The wait for a starting server is limited, because a wrapper such as sudo looks like one for as long as it runs. */
+const OPENING_MS_MAX = 20_000;
+const POLL_MS = 50;
 
 export interface LocalServer {
   readonly pid: number;
@@ -38,6 +43,23 @@ export const runningServers = (): LocalServer[] =>
     const configFile = file !== null && existsSync(file) ? resolve(file) : null;
     return { pid, unit: unitOf(pid), dataDirectory, configFile, environment };
   });
+
+/** Finds a running server. A server that has just been started gets time to open its data. */
+export async function findServer(
+  matches: (server: LocalServer) => boolean,
+): Promise<LocalServer | undefined> {
+  const check = (): LocalServer | null | false => {
+    const servers = runningServers();
+    const isStarting = (pid: number): boolean => runsServer(pid) && servers.every((each) => each.pid !== pid);
+    return servers.find(matches) ?? (processIds().some(isStarting) ? false : null);
+  };
+  return (await poll(check, { delayMs: POLL_MS, timeoutMs: OPENING_MS_MAX })) ?? undefined;
+}
+
+const runsServer = (pid: number): boolean =>
+  argumentsOf(pid).some(
+    (word, at, words) => SERVER_COMMANDS.includes(word) && PROGRAM.test(words[at - 1] ?? ''),
+  );
 
 function configOf(args: readonly string[], environment: LocalServer['environment']): string {
   const named = args.flatMap((word, at) =>

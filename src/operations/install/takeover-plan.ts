@@ -19,7 +19,7 @@ import { unitVariables, type Installation } from './installation.ts';
 import { bytesOf, isManagedAlike, isOutdated } from './installed-files.ts';
 import { canRename, contentsOf, filesBelow, nearestExisting } from './move-data.ts';
 import { isInContainer, isSameFile } from './processes.ts';
-import { runningServers, type LocalServer } from './running-servers.ts';
+import { findServer, type LocalServer } from './running-servers.ts';
 import { mountPoints, propertiesOf } from './system.ts';
 import { setupOf } from './unit-setup.ts';
 
@@ -92,7 +92,7 @@ export async function planTakeover(
   assert(planned.server !== null, 'only a server has data to take over');
   const serverId = planned.server.own.id;
   const to = serverDirectory(planned.server.config, serverId);
-  const { from, running } = findData(adoption, serverId, to, data);
+  const { from, running } = await findData(adoption, serverId, to, data);
   const method = isSameFile(from, to) ? 'stay' : canRename(from, to) ? 'rename' : 'copy';
   if (method !== 'stay') checkMove(from, to, method);
   const unit = running?.unit ?? null;
@@ -118,17 +118,17 @@ const withPath = ({ state }: Installation, files: Files, path: string): string =
     withVariables(textIn(files, 'environment'), path === `/var/lib/${state}` ? {} : { KVRAFT_PATH: path }),
   );
 
-function findData(
+async function findData(
   { clusterId, dataDirectory }: Adoption,
   serverId: number,
   to: string,
   data: string | undefined,
-): { readonly from: string; readonly running: LocalServer | undefined } {
+): Promise<{ readonly from: string; readonly running: LocalServer | undefined }> {
   const isOwn = (directory: string): boolean => {
     const identity = hasData(directory) ? Identity.peek(nodeVfs, directory) : null;
     return identity?.clusterId === clusterId && serverOf(identity.member) === serverId;
   };
-  const running = runningServers().find((server) => isOwn(server.dataDirectory));
+  const running = await findServer((server) => isOwn(server.dataDirectory));
   if (running !== undefined && isInContainer(running.pid))
     throw refused(
       `server ${serverId} runs in a container, as process ${running.pid}: stop the container, and repeat this command with --data and the directory of its volume`,

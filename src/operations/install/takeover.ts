@@ -15,12 +15,12 @@ import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import type { Installation } from './installation.ts';
 import { copyContents, deleteContents, renameContents } from './move-data.ts';
 import { isSameFile } from './processes.ts';
-import { runningServers } from './running-servers.ts';
-import { runSteps, systemctl, type Step, type StepOptions } from './steps.ts';
-import { failure, giveTo, outputOf, run, unitPath } from './system.ts';
+import { runningServers, type LocalServer } from './running-servers.ts';
+import { runSteps, type Step, type StepOptions } from './steps.ts';
+import { becomesReady, failure, giveTo, outputOf, run, unitPath } from './system.ts';
 import { TakeoverJournal } from './takeover-journal.ts';
 import type { TakeoverPlan } from './takeover-plan.ts';
-import { ownerOf, restartUnit, setupOf, setupSteps } from './unit-setup.ts';
+import { ownerOf, restartUnit, setupOf, setupSteps, START_MS_MAX } from './unit-setup.ts';
 
 const STOP_MS_MAX = 120_000;
 const POLL_MS = 20;
@@ -51,7 +51,7 @@ export async function resumeTakeover(
   if (journal === null) return false;
   const { isReturning } = journal.progress;
   reporter.info(`the takeover of ${journal.plan.from} was interrupted`);
-  if (isReturning) await runSteps(returnSteps(installation, journal), options, reporter);
+  if (isReturning) await goBack(installation, journal, options, reporter);
   else await complete(installation, journal, options, reporter);
   return true;
 }
@@ -62,26 +62,41 @@ async function complete(
   options: StepOptions,
   reporter: Reporter,
 ): Promise<void> {
-  const { plan } = journal;
   try {
     if (journal.progress.phase !== 'started')
       await runSteps(forwardSteps(installation, journal), options, reporter);
   } catch (error) {
     if (options.dryRun) throw error;
     reporter.notice('the takeover has failed, and is being undone');
-    await runSteps(returnSteps(installation, journal), options, reporter).catch((cause: unknown) => {
+    const outcome = await goBack(installation, journal, options, reporter).catch((cause: unknown) => {
       throw failure(`${messageOf(error)}\nThe way back has failed too: ${messageOf(cause)}`);
     });
-    const state =
-      plan.unit !== null
-        ? `, and ${plan.unit} is started again`
-        : plan.wasRunning
-          ? ': if the earlier server has stopped, start it again'
-          : '';
-    throw failure(`${messageOf(error)}\nEverything was put back${state}.`);
+    throw failure(`${messageOf(error)}\n${outcome}`);
   }
   await runSteps(finalSteps(installation, journal), options, reporter);
 }
+
+/** Undoes a takeover, and describes the result. An earlier server that fails to start is no error, or the takeover could never end. */
+async function goBack(
+  installation: Installation,
+  journal: TakeoverJournal,
+  options: StepOptions,
+  reporter: Reporter,
+): Promise<string> {
+  const { from, wasRunning } = journal.plan;
+  let state = wasRunning ? ': if the earlier server has stopped, start it again' : '';
+  const start = async (unit: string): Promise<void> => {
+    run('systemctl', 'start', unit);
+    state = (await becomesReady(unit, () => serverIn(from) !== undefined, START_MS_MAX))
+      ? `, and ${unit} is started again`
+      : `, but ${unit} has not started: see journalctl --unit ${unit}`;
+  };
+  await runSteps(returnSteps(installation, journal, start), options, reporter);
+  return `Everything was put back${state}.`;
+}
+
+const serverIn = (directory: string): LocalServer | undefined =>
+  runningServers().find(({ dataDirectory }) => isSameFile(dataDirectory, directory));
 
 const mark = (directory: string, text: string): void =>
   replaceFile(join(directory, MOVED_FILE), `${text}\n`, MARK_MODE);
@@ -150,7 +165,7 @@ const transfer = ({ method }: TakeoverPlan, from: string, to: string): void =>
 
 async function stopEarlier(journal: TakeoverJournal): Promise<void> {
   const { from, unit, owner } = journal.plan;
-  const running = runningServers().find(({ dataDirectory }) => isSameFile(dataDirectory, from));
+  const running = serverIn(from);
   for (const each of new Set([unit ?? [], running?.unit ?? []].flat())) outputOf('systemctl', 'stop', each);
   if (running?.unit === null) process.kill(running.pid, 'SIGTERM');
   // The lock also shows a process that this one cannot see.
@@ -190,7 +205,11 @@ function retire(unit: string): void {
 }
 
 /** The new server may have voted or stored entries before it failed, so its data goes back, and never an earlier copy. */
-function returnSteps(installation: Installation, journal: TakeoverJournal): Step[] {
+function returnSteps(
+  installation: Installation,
+  journal: TakeoverJournal,
+  start: (unit: string) => Promise<void>,
+): Step[] {
   const { name, directory } = installation;
   const { plan } = journal;
   const { from, to, method, unit, owner, parentOwner } = plan;
@@ -216,7 +235,7 @@ function returnSteps(installation: Installation, journal: TakeoverJournal): Step
       },
     },
     { what: `put ${directory} and the unit ${name} back`, run: () => journal.restoreFiles() },
-    ...(unit === null ? [] : [systemctl(`start ${unit}`, 'start', unit)]),
+    ...(unit === null ? [] : [{ what: `start ${unit}`, run: () => start(unit) }]),
     {
       what: 'abandon the takeover',
       run() {

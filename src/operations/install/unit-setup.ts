@@ -29,7 +29,7 @@ const DIRECTORY_MODE = 0o750;
 const READ_AT_START = ['config.json', 'environment'];
 /** Exists from before the first change until the restart, so that a repeated command still restarts. */
 const RESTART_MARK = '.restart-needed';
-const START_MS_MAX = 120_000;
+export const START_MS_MAX = 120_000;
 /** The backup has no port, and counts as started if it runs this long. */
 const BACKUP_START_MS = 3_000;
 

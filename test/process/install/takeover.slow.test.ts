@@ -145,6 +145,27 @@ test('a takeover checks everything before it stops the earlier server', { skip }
   assert.equal(await machine.run(dump), before, 'a save prolongs the outage');
 });
 
+test(
+  'a takeover waits for an earlier server that is starting, and reports one that fails',
+  { skip },
+  async () => {
+    await using site = new Site('10.0.0.1');
+    const machine = await swappedRedis(site, false);
+    const beforeStart = (code: string) =>
+      machine.run(`echo 'if (require("worker_threads").isMainThread) ${code}' > /etc/before-start.cjs`);
+    await beforeStart('Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3000)');
+    await machine.run(`printf '[Service]\\nEnvironment=NODE_OPTIONS=--require=/etc/before-start.cjs\\n' \\
+    > /etc/systemd/system/redis-server.service.d/before-start.conf; systemctl daemon-reload`);
+    const plan = await machine.run(`systemctl restart redis-server; ${INSTALL} --dry-run`);
+    assert.match(plan, /^would disable and mask redis-server.service$/m);
+
+    await machine.run(`echo broken > ${BUNDLE}/server.key`);
+    assert.match((await machine.try(INSTALL)).stderr, /put back, and redis-server.service is started again/);
+    await beforeStart('process.exit(1)');
+    assert.match((await machine.try(INSTALL)).stderr, /put back, but redis-server.service has not started/);
+  },
+);
+
 test('a server without a unit is stopped, and the service that contains it stays', { skip }, async () => {
   await using site = new Site('10.0.0.1');
   const machine = await site.boot(HOST);
