@@ -16,6 +16,7 @@ test('ticks stop computing the level of the cluster once every disk has recovere
   const parts = {
     node: { id: 0 },
     store: { files: {} },
+    space: {},
     wal: { limitSegments: () => undefined },
     machine: { space: { report: (_: SpaceLevel, cluster: SpaceLevel) => reported.push(cluster) } },
     transport: { connected: () => true },
@@ -235,6 +236,23 @@ test('nothing waits for a disk on which a write has failed', () => {
   space.refusal = 'the disk is full';
   tickAt(0);
   assert.deepEqual([reserve.level, reserve.holdsProposals], ['nearly-full', false]);
+});
+
+test('removals are accepted from the moment at which a write fails, whatever was measured before', () => {
+  for (const freeMib of [40_000, 400, 100])
+    for (const members of [[0], [0, 1, 2]]) {
+      const { reserve, wal, space, engine, tickAt } = shortServer();
+      engine.voters = { members, quorum: Math.ceil(members.length / 2) };
+      Object.assign(wal, { unusedBytes: MIB });
+      tickAt(freeMib);
+      Object.assign(space, { isFull: true, refusal: 'the disk is full' });
+      // A server whose peers have space hands over instead.
+      const expected = members.length === 1 ? [true, ''] : [false, space.refusal];
+      assert.deepEqual([reserve.acceptsOnlyRemovals, reserve.refusal], expected, `${freeMib} MiB`);
+      tickAt(0);
+      assert.deepEqual([reserve.acceptsOnlyRemovals, reserve.refusal], expected, `${freeMib} MiB, next tick`);
+      assert.equal(reserve.level, 'nearly-full');
+    }
 });
 
 test('peers learn that a server is freeing space, or that it is nearly full if they cannot wait for it', () => {

@@ -135,6 +135,8 @@ export class SpaceReserve {
   #hasReported = false;
   /** True if any server lacked space at the last tick. */
   #wasAnyShort = false;
+  /** True if a write had failed for lack of space at the last measurement. */
+  #wasFull = false;
   #measureAtMs = 0;
   #repeatAtMs = 0;
   #logShortAtMs = 0;
@@ -179,10 +181,11 @@ export class SpaceReserve {
    * files, so only those that are known to remove data are proposed.
    */
   get acceptsOnlyRemovals(): boolean {
-    if (this.#quorumLevel !== 'nearly-full' || this.#remedy === null) return false;
     const { space, machine } = this.#parts;
-    const isFull = space.isFull || this.#freeBytes < RESERVE_FREE_SHARE * this.#reserveBytesMin;
-    return isFull && machine.space !== undefined;
+    if (machine.space === undefined) return false;
+    if (this.#hasJustFilled) return this.#quorumLevelOf(this.#reports('nearly-full')) === 'nearly-full';
+    if (this.#quorumLevel !== 'nearly-full' || this.#remedy === null) return false;
+    return space.isFull || this.#freeBytes < RESERVE_FREE_SHARE * this.#reserveBytesMin;
   }
 
   /** Why proposals are rejected, or empty. Removals are accepted on a full disk, because they can make the next checkpoint fit. */
@@ -228,7 +231,7 @@ export class SpaceReserve {
   }
 
   tick(nowMs: number): void {
-    if (nowMs >= this.#measureAtMs || this.mustWait) this.#measure(nowMs);
+    if (nowMs >= this.#measureAtMs || this.mustWait || this.#hasJustFilled) this.#measure(nowMs);
     const isFreeing = this.#level === 'freeing';
     if ((isFreeing || this.#isUrgent) && !this.#isReclaiming) this.#reclaim();
     if (this.#hasReported && nowMs >= this.#repeatAtMs) {
@@ -267,6 +270,11 @@ export class SpaceReserve {
     if (this.isStuck) this.onStuck();
   }
 
+  /** True from a failed write until the next tick, when the levels are still those of before. */
+  get #hasJustFilled(): boolean {
+    return this.#parts.space.isFull && !this.#wasFull;
+  }
+
   /** Whether garbage must be collected before the next entry, which might otherwise leave too little space to do so. */
   get #isUrgent(): boolean {
     const entryBytes = this.#waitingChangeBytes;
@@ -301,6 +309,7 @@ export class SpaceReserve {
   #measure(nowMs: number): void {
     const { store, wal, space, machine } = this.#parts;
     const freeBytes = store.files.freeBytes?.() ?? Infinity;
+    this.#wasFull = space.isFull;
     this.#measureAtMs = nowMs + INTERVAL_MS;
     // If the space has only just become unknown, the limits from the last measurement must be lifted.
     if (freeBytes === Infinity && this.usableBytes === Infinity) return wal.limitSegments(Infinity);
@@ -449,25 +458,35 @@ export class SpaceReserve {
     }, spareBytes);
   }
 
+  /** The reports of the connected voters, if this server has the given level. */
+  #reports(level: ServerLevel): (DiskReport & { readonly member: MemberId })[] {
+    const { node, transport } = this.#parts;
+    const own = { level, changeBytesMax: this.#changeBytesMax };
+    return this.#hooks.engine.voters.members
+      .filter((member) => member === node.id || transport.connected(serverOf(member)))
+      .map((member) => ({ member, ...(member === node.id ? own : (this.#peers.get(member) ?? PLENTY)) }));
+  }
+
   /** Writes can continue as long as the servers that have space can commit them. */
-  #assessCluster(): void {
-    const { node, transport, machine } = this.#parts;
-    const { members, quorum } = this.#hooks.engine.voters;
-    const own = { level: this.#level, changeBytesMax: this.#changeBytesMax };
-    const connected = members.filter((member) => member === node.id || transport.connected(serverOf(member)));
-    const reports = connected.map((member) =>
-      member === node.id ? own : (this.#peers.get(member) ?? PLENTY),
-    );
-    const release = this.#hooks.release();
+  #quorumLevelOf(reports: readonly DiskReport[]): ServerLevel {
+    if (!supports(this.#hooks.release(), 'spaceReserve')) return 'ample';
     const levels = reports.map(({ level }) => level);
-    this.#quorumLevel = supports(release, 'spaceReserve') ? levelOfQuorum(levels, quorum) : 'ample';
+    return levelOfQuorum(levels, this.#hooks.engine.voters.quorum);
+  }
+
+  #assessCluster(): void {
+    const { machine } = this.#parts;
+    const { quorum } = this.#hooks.engine.voters;
+    const reports = this.#reports(this.#level);
+    this.#quorumLevel = this.#quorumLevelOf(reports);
     // The space of a follower that is still catching up is of no use for commits. It is left out only here, because every follower is
     // absent just after an election, which must not cause refusals.
-    const absent = levels.includes('freeing') ? this.#hooks.followers.absent : [];
-    const present = levels.filter((_, at) => !absent.includes(connected[at] as MemberId));
+    const absent = reports.some(({ level }) => level === 'freeing') ? this.#hooks.followers.absent : [];
+    const present = reports.flatMap(({ member, level }) => (absent.includes(member) ? [] : level));
     this.#awaitsQuorum = this.#quorumLevel === 'freeing' || levelOfQuorum(present, quorum) === 'freeing';
     machine.space?.report(this.level, spaceLevelOf(this.#quorumLevel));
     const limits = reports.map(({ changeBytesMax }) => changeBytesMax);
-    if (supports(release, 'changeLimit')) machine.limitChanges?.(changeLimitOfQuorum(limits, quorum));
+    if (supports(this.#hooks.release(), 'changeLimit'))
+      machine.limitChanges?.(changeLimitOfQuorum(limits, quorum));
   }
 }
