@@ -60,7 +60,7 @@ export interface AdminHost extends AdoptionHost, PresenceParts, JoinParts {
   readonly snapshots: () => Snapshots | null;
   /** Restarts this server as the only member of a new cluster. */
   readonly onRecover: (mode: RecoveryMode) => void;
-  readonly integrity: Pick<Integrity, 'report' | 'verify' | 'joinSuccessor'>;
+  readonly integrity: Pick<Integrity, 'report' | 'verify' | 'joinSuccessor' | 'isStopped'>;
   /** Sends a LogPort request to a server. This server answers its own without a connection. */
   readonly ask: (server: number, message: object, timeoutMs?: number) => Promise<unknown>;
   /** Like `ask`, but waits longer for a server that is connected. */
@@ -145,6 +145,8 @@ async function beginRecovery(host: AdminHost, clusterId: string, mode: RecoveryM
   if (clusterId === '' || own.clusterId !== clusterId || own.lastIndex === 0)
     return { refusal: 'the server has no data of this cluster' };
   if (await passesBarrier(host, CONFIRM_MS_MAX)) return { refusal: 'the server reaches a quorum' };
+  // A stop also fails the barrier, and no recovery would follow.
+  if (host.integrity.isStopped) return { refusal: 'the server is stopping: repeat the command' };
   if (mode !== 'trial' && host.integrity.verify(false).state !== 'passed')
     return { refusal: "the server's data has not passed verification: repeat the command" };
   host.clock.nextTurn(() => host.onRecover(mode));

@@ -191,6 +191,11 @@ export class Integrity {
     this.#compareLater();
   }
 
+  /** True from the beginning of the server's stop, while its ports are still open. */
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#scrubber.stop();

@@ -132,6 +132,28 @@ test('a lagging survivor repeats no version, and the old majority stops serving 
   assert.deepEqual((await servers.status(1))?.formerClusterIds, [clusterId]);
 });
 
+test('a server that stops during a request for its recovery does not audit one', async () => {
+  await using servers = await ProcessCluster.create(3);
+  servers.configure(0, { auditLog: { file: 'audit.log' } });
+  servers.start(...servers.ids);
+  await put(servers, 0, 'key');
+  const { clusterId } = await servers.converged();
+  await servers.kill('SIGKILL', 1, 2);
+  const ask = askAt({ host: '127.0.0.1', port: servers.address(0).LogPort });
+  const verification = async () => (await ask({ ask: 'verify', restart: false })) as { state: string };
+  await until('the data is verified', async () => (await verification()).state === 'passed');
+
+  // The request waits for a quorum for a second. If the signal comes even later, the server does recover.
+  const request = ask({ ask: 'recover', clusterId }).catch(() => null);
+  await verification();
+  await Promise.all([servers.kill('SIGTERM', 0), request]);
+  const read = (file: string): string => readFileSync(join(servers.folder, file), 'utf8');
+  assert.equal(
+    /"action":"recover".*"allowed":true/.test(read('audit.log')),
+    read('data/server-0/identity.json').includes('"recovery"'),
+  );
+});
+
 test('a read replica with the newest log is recovered, although no configuration file lists it', async () => {
   await using servers = await ProcessCluster.create(3);
   servers.startAll();
