@@ -119,7 +119,8 @@ export async function checkStart(
     throw refused(
       `the configuration needs ${hidden}, but units cannot see home and temporary directories: move it`,
     );
-  await checkPorts(server.own, [Number(propertiesOf(name)['MainPID']), ...replaced]);
+  const mainPid = Number(propertiesOf(name)['MainPID']);
+  await checkPorts(server.own, mainPid > 0 ? [mainPid, ...replaced] : replaced);
 }
 
 /** Behind NAT, a server's address is not one of its machine, so that alone is no error. */

@@ -46,9 +46,9 @@ export async function checkPorts(server: ServerConfig, replaced: readonly number
   const sockets = listeningSockets();
   for (const port of portsOf(server)) {
     const own = sockets.filter((socket) => socket.port === port);
-    const isReplaced = own.some((socket) => replaced.some((pid) => holds(pid, socket)));
     // A replaced server that is still starting could take a free port during the probe, or fail because of it.
-    if (own.length === 0 || isReplaced || !(await isTakenPort({ port, host: server.bind }))) continue;
+    const mayBeReplaced = replaced.some((pid) => own.length === 0 || own.some((each) => holds(pid, each)));
+    if (mayBeReplaced || !(await isTakenPort({ port, host: server.bind }))) continue;
     const pid = processIds().find((each) => own.some(({ file }) => openFilesOf(each).includes(file)));
     throw refused(`port ${port} is in use${pid === undefined ? `: ${OTHER_PORT}` : holderText(pid)}`);
   }

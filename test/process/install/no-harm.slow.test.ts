@@ -18,6 +18,17 @@ async function programOf(machine: Machine): Promise<string> {
   return command.includes('kvraft') ? 'kvraft' : 'Redis';
 }
 
+test('a port that is bound, but not listening, is refused', { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  const machine = await site.boot(HOST);
+  // Node.js sets SO_REUSEADDR, with which the server could share the port.
+  await machine.run(`cd /root; kvraft init --secure ${HOST}
+    echo 'use Socket; socket(S, AF_INET, SOCK_STREAM, 0); bind(S, sockaddr_in(8100, INADDR_ANY)) or die; open(F, ">/root/bound"); sleep' > bind.pl
+    systemd-run --unit other perl /root/bind.pl`);
+  await untilSucceeds(machine, '[ -e /root/bound ]');
+  await assertRefused(machine, SECURE, /port 8100 is in use/);
+});
+
 test("--redis runs kvraft in Debian's unit, with Redis's data and password", { skip }, async () => {
   await using site = new Site('10.0.0.1');
   const machine = await site.boot(HOST);
