@@ -51,8 +51,10 @@ export async function resumeTakeover(
   if (journal === null) return false;
   const { isReturning } = journal.progress;
   reporter.info(`the takeover of ${journal.plan.from} was interrupted`);
-  if (isReturning) await goBack(installation, journal, options, reporter);
-  else await complete(installation, journal, options, reporter);
+  if (isReturning) {
+    const outcome = await goBack(installation, journal, options, reporter);
+    if (!options.dryRun) reporter.notice(outcome);
+  } else await complete(installation, journal, options, reporter);
   return true;
 }
 

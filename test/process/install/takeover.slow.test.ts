@@ -39,14 +39,22 @@ async function assertServes(machine: Machine): Promise<void> {
   assert.match(await machine.run(`redis-cli -h ${HOST} get job`), /^NOAUTH/);
 }
 
-/** Kills the command before each of its steps. Returns its last result, and the steps. */
-async function installWithKills(machine: Machine) {
+/** Makes the earlier server run this JavaScript before each start. */
+const beforeStart = (machine: Machine, code: string): Promise<string> =>
+  machine.run(`echo 'if (require("worker_threads").isMainThread) ${code}' > /etc/before-start.cjs
+    printf '[Service]\\nEnvironment=NODE_OPTIONS=--require=/etc/before-start.cjs\\n' \\
+      > /etc/systemd/system/redis-server.service.d/before-start.conf; systemctl daemon-reload`);
+
+const SLEEP = 'Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3000)';
+
+/** Kills the command before each of its steps, until it ends or reaches `lastStep`. Returns its last result, and the steps. */
+async function installWithKills(machine: Machine, lastStep?: RegExp) {
   const driver = `node /opt/build-0/dist/test/support/site/interrupted-install-main.js ${BUNDLE} /root/steps`;
   await machine.run('rm -f /root/steps');
   for (;;) {
     const result = await machine.try(`${driver}; true`);
     const steps = await machine.run('cat /root/steps');
-    if (result.code !== 137) return { ...result, steps };
+    if (result.code !== 137 || lastStep?.test(steps)) return { ...result, steps };
     const startable = await machine.run(
       `for each in ${REDIS_DATA} ${INSTALLED_DATA}; do if [ -d $each ] && [ ! -e $each/moved.txt ]; then cat $each/identity.json > /dev/null; echo $each; fi; done`,
     );
@@ -151,20 +159,27 @@ test(
   async () => {
     await using site = new Site('10.0.0.1');
     const machine = await swappedRedis(site, false);
-    const beforeStart = (code: string) =>
-      machine.run(`echo 'if (require("worker_threads").isMainThread) ${code}' > /etc/before-start.cjs`);
-    await beforeStart('Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3000)');
-    await machine.run(`printf '[Service]\\nEnvironment=NODE_OPTIONS=--require=/etc/before-start.cjs\\n' \\
-    > /etc/systemd/system/redis-server.service.d/before-start.conf; systemctl daemon-reload`);
+    await beforeStart(machine, SLEEP);
     const plan = await machine.run(`systemctl restart redis-server; ${INSTALL} --dry-run`);
     assert.match(plan, /^would disable and mask redis-server.service$/m);
 
     await machine.run(`echo broken > ${BUNDLE}/server.key`);
     assert.match((await machine.try(INSTALL)).stderr, /put back, and redis-server.service is started again/);
-    await beforeStart('process.exit(1)');
+    await beforeStart(machine, 'process.exit(1)');
     assert.match((await machine.try(INSTALL)).stderr, /put back, but redis-server.service has not started/);
   },
 );
+
+test('a resumed undo reports an earlier server that fails to start', { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  const machine = await swappedRedis(site, false);
+  await machine.run(`echo broken > ${BUNDLE}/server.key`);
+  await installWithKills(machine, /^start redis-server/m);
+  await beforeStart(machine, 'process.exit(1)');
+  const plan = await machine.try(`${INSTALL} --dry-run`);
+  assert.doesNotMatch(plan.stdout + plan.stderr, /was put back/);
+  assert.match((await machine.try(INSTALL)).stderr, /put back, but redis-server.service has not started/);
+});
 
 test('a server without a unit is stopped, and the service that contains it stays', { skip }, async () => {
   await using site = new Site('10.0.0.1');
