@@ -8,7 +8,7 @@ import { shellWord } from '../../base/shell-word.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { AdminClient } from '../../operations/admin/admin-client.ts';
 import { singleFileOf } from '../../operations/config/layout.ts';
-import { runningServers, type LocalServer } from '../../operations/install/running-servers.ts';
+import { findServer, runningServers, type LocalServer } from '../../operations/install/running-servers.ts';
 import { isOwnHost } from '../../base/own-host.ts';
 import { refused } from '../../operations/refused.ts';
 import { needsSecret, type AdoptionAnswer, type AdoptionMessage } from '../../operations/secure/adopt.ts';
@@ -49,13 +49,14 @@ const named =
     return send(await adminClientOf(options), secret, message);
   };
 
+const anyLocalServer = (): Promise<LocalServer | undefined> => findServer(() => true);
+
 /** The configuration of the cluster that runs on this machine. */
-function localConfig(): { readonly file: string; readonly environment: Environment } {
+async function localConfig(): Promise<{ readonly file: string; readonly environment: Environment }> {
   const fileOf = ({ configFile, dataDirectory }: LocalServer): string =>
     configFile ?? singleFileOf(dirname(dataDirectory));
-  const servers = runningServers();
-  const files = [...new Set(servers.map(fileOf))];
-  const [server] = servers;
+  const server = await anyLocalServer();
+  const files = [...new Set(runningServers().map(fileOf))];
   if (server === undefined)
     throw refused(
       'no kvraft server is running on this machine: name the host of the running server first, or its cluster with --servers or --config. To replace a Redis, first run kvraft install --redis',
@@ -74,7 +75,7 @@ function localConfig(): { readonly file: string; readonly environment: Environme
 }
 
 const local: Route = async (message) => {
-  const { file, environment } = localConfig();
+  const { file, environment } = await localConfig();
   const config = readCurrentConfig(file, environment);
   return send(new AdminClient(config, await openClusterKeys(config)), config.secret, message);
 };
@@ -109,7 +110,7 @@ const relayed =
 
 export async function routeTo(host: string | undefined, options: RouteOptions): Promise<Route> {
   if (options.via !== undefined) return relayed(options.via, options.config);
-  const isHere = host === undefined || ((await isOwnHost(host)) && runningServers().length > 0);
+  const isHere = host === undefined || ((await isOwnHost(host)) && (await anyLocalServer()) !== undefined);
   const onMachine = isHere ? local : relayed(`ssh ${shellWord(host)} sudo`);
   if (!namesCluster(options, process.env) && namedContext(options, process.env) === null) return onMachine;
   let route = named(options);

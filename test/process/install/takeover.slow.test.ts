@@ -181,6 +181,18 @@ test('a resumed undo reports an earlier server that fails to start', { skip }, a
   assert.match((await machine.try(INSTALL)).stderr, /put back, but redis-server.service has not started/);
 });
 
+test('adopt finds a server that is starting', { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  const machine = await swappedRedis(site, false);
+  await beforeStart(machine, SLEEP);
+  const adopt = `cd /root; rm -rf kvraft-cluster; kvraft adopt ${HOST}`;
+  // The server may not be serving yet, but the command must not look for it elsewhere.
+  const { stderr } = await machine.try(`systemctl restart redis-server; ${adopt}`);
+  assert.doesNotMatch(stderr, /no kvraft server is running|ssh/);
+  await assertServes(machine);
+  await machine.run(adopt);
+});
+
 test('a server without a unit is stopped, and the service that contains it stays', { skip }, async () => {
   await using site = new Site('10.0.0.1');
   const machine = await site.boot(HOST);
