@@ -53,7 +53,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   readonly applier: Pick<EntryApplier<Result>, 'machine'>;
   readonly logTime: Readonly<Pick<LogTime, 'nowMs' | 'isCurrent'>>;
   readonly reserve: Readonly<
-    Pick<SpaceReserve, 'level' | 'shortage' | 'acceptsOnlyRemovals' | 'reserveBytes'>
+    Pick<SpaceReserve, 'level' | 'shortage' | 'acceptsOnlyRemovals' | 'refusal' | 'reserveBytes'>
   >;
   readonly compaction: Pick<LogCompaction, 'bytesMax' | 'trim'>;
   /** Called when the leader changes. */

@@ -287,3 +287,11 @@ test('a removal can use the last free space for the log, until a write has faile
   space.isFull = true;
   assert.match(reserve.sizeRefusal(200_000), /at most 5000 bytes/);
 });
+
+test('once the log of a full disk is used up, the refusal advises freeing other space', () => {
+  const { reserve, wal, space, tickAt } = shortServer();
+  Object.assign(wal, { unusedBytes: 100 });
+  Object.assign(space, { isFull: true, refusal: 'the disk is full' });
+  tickAt(0);
+  assert.match(reserve.refusal, /^the disk is full; not even removals fit, so free some megabytes/);
+});

@@ -192,8 +192,10 @@ export class SpaceReserve {
   get refusal(): string {
     const { space } = this.#parts;
     const { refusal } = space;
-    if (refusal === '' || (this.acceptsOnlyRemovals && space.isFull && this.#hasLogSpace)) return '';
-    return refusal;
+    if (refusal === '' || !space.isFull || !this.acceptsOnlyRemovals) return refusal;
+    return this.#hasLogSpace
+      ? ''
+      : `${refusal}; not even removals fit, so free some megabytes outside the data directory`;
   }
 
   /** Why this many bytes of entries are rejected, or empty. A removal that does not fit into the log of a full disk would block all later ones. */

@@ -12,11 +12,11 @@ import { usesScripts } from '../../../state/redis/table.ts';
 import type { Gate } from '../access/gate.ts';
 import type { Policy } from '../access/policy.ts';
 import type { Principal } from '../access/principal.ts';
-import { mayUseReserve, onlyRemovalsError } from './removals.ts';
+import { fullDiskError, mayUseReserve } from './removals.ts';
 
 export interface ProposerParts {
   readonly replica: Pick<Replicator<Reply>, 'propose'> & {
-    readonly reserve: { readonly acceptsOnlyRemovals: boolean };
+    readonly reserve: { readonly acceptsOnlyRemovals: boolean; readonly refusal: string };
     runLong<T>(work: () => T, isLarge: boolean): T;
   };
   readonly machine: KvStateMachine;
@@ -35,8 +35,9 @@ export class Proposer {
 
   /** While no checkpoint fits, the log cannot be compacted, so even a refused write would take the space that removals need. */
   spaceRefusal(ops: readonly Op[]): KvraftError | null {
-    const isRefused = this.#parts.replica.reserve.acceptsOnlyRemovals && !ops.every(mayUseReserve);
-    return isRefused ? onlyRemovalsError(ops) : null;
+    const { reserve } = this.#parts.replica;
+    const isRefused = reserve.acceptsOnlyRemovals && !ops.every(mayUseReserve);
+    return isRefused ? fullDiskError(ops, reserve.refusal) : null;
   }
 
   /** Names the principal in Redis requests and in new leases, whatever the client has sent. */

@@ -9,7 +9,7 @@ import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { TestService } from '#test/support/server/service/service.js';
 import { open, remove, set } from '#test/support/state/kv.js';
 import type { WriteOutcome } from '../requests.ts';
-import { mayUseReserve, onlyRemovalsError } from './removals.ts';
+import { fullDiskError, mayUseReserve } from './removals.ts';
 
 const redis = (...commands: string[]): Op => ({
   op: 'redis',
@@ -24,8 +24,8 @@ test('only operations that cannot add data count as removals', () => {
 });
 
 test('a refused batch is retried whole only if no removal would wait with it', () => {
-  assert.equal(onlyRemovalsError([set('a', ''), set('b', '')]).retryable, true);
-  assert.equal(onlyRemovalsError([set('a', ''), remove('b')]).retryable, false);
+  assert.equal(fullDiskError([set('a', ''), set('b', '')]).retryable, true);
+  assert.equal(fullDiskError([set('a', ''), remove('b')]).retryable, false);
 });
 
 test('every Redis command that a quota lets through counts as a removal, also beside reads in a block', () => {
@@ -74,7 +74,7 @@ test('the removals of a pipeline are executed although its other writes are refu
   const clock = new ManualClock();
   const { machine } = open();
   machine.upgrade(RELEASE, 0);
-  const reserve = { acceptsOnlyRemovals: false };
+  const reserve = { acceptsOnlyRemovals: false, refusal: '' };
   let index = 0;
   const service = new TestService(clock, machine, {
     reserve,
@@ -93,4 +93,10 @@ test('the removals of a pipeline are executed although its other writes are refu
   reserve.acceptsOnlyRemovals = true;
   assert.deepEqual(write(remove('a'), set('c', ''), remove('b')), ['deleted', 'NO_SPACE', 'deleted']);
   assert.equal(write(set('c', ''), set('d', '')), 'NO_SPACE');
+
+  reserve.refusal = 'not even removals fit';
+  const messages: string[] = [];
+  service.write([set('c', '')], Infinity, (outcome) => outcome.ok || messages.push(outcome.error.message));
+  clock.advance(100);
+  assert.deepEqual(messages, [reserve.refusal], 'the error does not advise a removal that would be refused');
 });

@@ -55,10 +55,14 @@ function addsNoRedisData(args: readonly string[]): boolean {
  */
 const isUrgent = (change: AccessChange): boolean => change.action !== 'set-alarm' || !change.on;
 
-/** Removals must not be retried together with the other operations. After a permanent error, the client sends each call alone. */
-export const onlyRemovalsError = (ops: readonly Op[]): KvraftError =>
+/**
+ * Removals must not be retried together with the other operations. After a permanent error, the client sends each call alone.
+ * `refusal` is why removals are refused too, or empty.
+ */
+export const fullDiskError = (ops: readonly Op[], refusal = ''): KvraftError =>
   new KvraftError(
     'NO_SPACE',
-    'the disk is full or nearly full, so only removals are accepted: remove data or add disk space',
+    refusal ||
+      'the disk is full or nearly full, so only removals are accepted: remove data or add disk space',
     { retryable: !ops.some(mayUseReserve) },
   );

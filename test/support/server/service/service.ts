@@ -30,7 +30,7 @@ export class TestService extends Service {
         leaderContact,
         isLeader: true,
         logTime: replica.logTime ?? { nowMs: () => machine.stampMs, isCurrent: true },
-        reserve: replica.reserve ?? { acceptsOnlyRemovals: false },
+        reserve: replica.reserve ?? { acceptsOnlyRemovals: false, refusal: '' },
         onClockCheck: () => undefined,
         stalls: replica.stalls ?? { timeoutClockMs: (nowMs) => nowMs },
         runLong: replica.runLong ?? ((read) => read()),
