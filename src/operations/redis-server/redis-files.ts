@@ -16,7 +16,7 @@ import { Worker } from 'node:worker_threads';
 import { isWrittenByKvraft } from '../../api/redis/rdb/file-writer.ts';
 import { isValkey, MAGIC_BYTES, VERSION } from '../../api/redis/rdb/format.ts';
 import { textOf } from '../../base/byte-strings.ts';
-import { messageOf } from '../../common/errors.ts';
+import { hasCode, messageOf } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { findAppendOnly, findSnapshot } from '../../migration/load/data-directory.ts';
 import { canBeNewer } from '../../migration/load/select-files.ts';
@@ -48,24 +48,41 @@ export const entriesIn = (
   { snapshot, appendFile, appendDirectory }: FileNames,
 ): string[] => [snapshot, appendFile, appendDirectory].filter((name) => existsSync(join(directory, name)));
 
+/** Like `entriesIn`, with the parts of the append-only file instead of their directory. */
+const filesIn = (directory: string, names: FileNames): string[] =>
+  entriesIn(directory, names).flatMap((name) =>
+    name === names.appendDirectory
+      ? readdirSync(readable(join(directory, name)))
+          .flatMap((part) => (part.startsWith(names.appendFile) ? `${name}/${part}` : []))
+          .sort()
+      : name,
+  );
+
+/** Returns the path, or throws if this user lacks the permission to read it. */
+function readable(path: string): string {
+  try {
+    // access(2) would ignore the capabilities of the process. The dot needs the permission to enter a directory.
+    closeSync(openSync(statSync(path).isDirectory() ? `${path}/.` : path, 'r'));
+    return path;
+  } catch (error) {
+    if (!hasCode(error, 'EACCES')) throw error;
+    throw invalid(
+      `the server's user (uid ${process.getuid?.()}) is not allowed to read ${path}: make that user its owner with chown -R`,
+    );
+  }
+}
+
 export async function fingerprintsOf(
   directory: string,
   names: FileNames,
   known: readonly Fingerprint[] = [],
   hash: (path: string) => Promise<string> = hashOf,
 ): Promise<Fingerprint[]> {
-  const files = entriesIn(directory, names).flatMap((name) =>
-    name === names.appendDirectory
-      ? readdirSync(join(directory, name))
-          .flatMap((part) => (part.startsWith(names.appendFile) ? `${name}/${part}` : []))
-          .sort()
-      : name,
-  );
   return Promise.all(
-    files.map(async (name) => {
+    filesIn(directory, names).map(async (name) => {
       const stamps = stampsOf(join(directory, name));
       const same = known.find((each) => each.name === name && each.stamp === stamps.stamp);
-      return { name, hash: same?.hash ?? (await hash(join(directory, name))), ...stamps };
+      return { name, hash: same?.hash ?? (await hash(readable(join(directory, name)))), ...stamps };
     }),
   );
 }
@@ -131,6 +148,8 @@ export async function fileToLoad(
   choices: readonly string[],
   logger: Logger,
 ): Promise<string | null> {
+  // A file in an unreadable directory would seem to be missing.
+  for (const name of filesIn(directory, names)) readable(join(directory, name));
   const existing = (...parts: string[]): string | null =>
     existsSync(join(directory, ...parts)) ? join(directory, ...parts) : null;
   const snapshot = existing(names.snapshot);
