@@ -201,6 +201,7 @@ async function startServer(parts: RunParts, ports: PortSettings, whyClosed: (has
     !isPrimary && stage === 'member' && (await volume.compare(translation.files)).changed.length > 0;
   volume.unmark('unchanged');
   volume.unmark('nosave');
+  volume.unmark('not-ready');
   const server = await launch(source, { logger, onFatal: parts.onFatal });
   const replicas = new ReplicaSet({
     ...{ ...parts, server, credentials, host, hasChangedFiles },
@@ -259,12 +260,14 @@ export async function startRun(parts: RunParts): Promise<Run> {
     });
     const progress = new LoadProgress(nodeClock, logger);
     const waiting = newSaves(progress);
+    volume.mark('not-ready');
     await server.serveRedis(settings, waiting);
     await load(file, toLoad, setup, progress.reporter);
     await asOwner(server, (client) => applyDatabases(client, server.release, translation.databases, logger));
     await server.configureRedis(settings);
     if (phase === 'starting') phase = 'serving';
     waiting.loaded();
+    volume.unmark('not-ready');
   };
   const serveExisting = async (): Promise<void> => {
     if (isAlone) await configure();

@@ -40,7 +40,7 @@ export async function swapRedis(
   const argumentText = kvraftArguments(unit, options.skipUnsupported ? ['--skip-unsupported'] : []);
   const { translation, volume, users } = accepted(unit, argumentText);
   const runsRedis = isRunning(unit) && isRedisProcess(properties['MainPID'] ?? '');
-  if (isRunning(unit) && !runsRedis && isServing(translation))
+  if (isRunning(unit) && !runsRedis && isServing(translation, volume))
     return reporter.info(`${name} already runs kvraft`);
   checkProgram(userNamed(properties['User'] || 'root'), unit.variables);
   if (runsRedis && volume.isLoaded && !volume.has('unchanged'))
@@ -68,7 +68,11 @@ export async function swapRedis(
     const what = isLoading
       ? 'wait until kvraft has loaded the data'
       : `restart ${name}, and wait until kvraft has loaded the data`;
-    await runSteps([{ what, run: () => start(name, translation, !isLoading, runsRedis) }], options, reporter);
+    await runSteps(
+      [{ what, run: () => start(name, translation, volume, !isLoading, runsRedis) }],
+      options,
+      reporter,
+    );
   } catch (error) {
     if (!canGoBack) throw error;
     await runSteps(returnSteps(unit, translation, wasStarted), options, reporter);
@@ -94,8 +98,11 @@ function accepted(unit: RedisUnit, argumentText: string) {
   }
 }
 
-/** kvraft opens its Redis ports only after the load. */
-function isServing({ port, tls, socket }: Translation): boolean {
+/** kvraft marks its volume before it opens its Redis ports for a load, so the order of these checks matters. */
+const isServing = (translation: Translation, volume: Volume): boolean =>
+  isListening(translation) && !volume.has('not-ready');
+
+function isListening({ port, tls, socket }: Translation): boolean {
   const hasSocket =
     socket.path === '' || readFileSync('/proc/net/unix', 'utf8').includes(`${basename(socket.path)}\n`);
   return hasSocket && areListening([port, tls.port].filter((each) => each !== 0));
@@ -105,6 +112,7 @@ function isServing({ port, tls, socket }: Translation): boolean {
 async function start(
   unit: string,
   translation: Translation,
+  volume: Volume,
   restarts: boolean,
   runsRedis: boolean,
 ): Promise<void> {
@@ -120,7 +128,7 @@ async function start(
     throw failure(
       `Redis has not saved at its stop, so its files may lack its latest writes. The log ends with:\n${logOf(unit)}`,
     );
-  if (!hasStarted || !(await becomesReady(unit, () => isServing(translation), Infinity)))
+  if (!hasStarted || !(await becomesReady(unit, () => isServing(translation, volume), Infinity)))
     throw failure(
       `kvraft has not started: correct the cause, and repeat this command. The log ends with:\n${logOf(unit)}`,
     );
@@ -134,7 +142,7 @@ const returnSteps = ({ name, dropInFile }: RedisUnit, translation: Translation, 
       run('systemctl', 'daemon-reload');
       outputOf('systemctl', 'reset-failed', name);
       run('systemctl', starts ? 'restart' : 'stop', name);
-      if (starts && !(await becomesReady(name, () => isServing(translation), Infinity)))
+      if (starts && !(await becomesReady(name, () => isListening(translation), Infinity)))
         throw failure(`neither kvraft nor Redis has started. The log ends with:\n${logOf(name)}`);
     },
   },

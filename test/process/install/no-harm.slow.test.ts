@@ -96,6 +96,18 @@ test('--redis goes back to Redis if kvraft does not start', { skip }, async () =
   await untilSucceeds(machine, `[ ! -e ${DROP_IN} ] && ${REDIS} get job | grep -x waiting`);
 });
 
+test('--redis waits for the end of a long load, and reports one that fails late', { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  const machine = await site.boot(HOST);
+  await startDebianRedis(machine, 'secret');
+  const dump = '/var/lib/redis/dump.rdb';
+  await machine.run(`${REDIS} eval 'for i = 1, 300000 do redis.call("set", i, i) end' 0
+    systemctl stop redis-server; cp ${dump} /root; truncate --size -100 ${dump}`);
+  assert.match((await machine.try(SWAP)).stderr, /kvraft has not started[^]*is as it was/);
+  await machine.run(`[ ! -e ${DROP_IN} ]; cat /root/dump.rdb > ${dump}`);
+  assert.equal(await machine.run(`${SWAP} > /dev/null; ${REDIS} dbsize`), '300000\n');
+});
+
 test('--redis leaves Redis running if its data would not fit', { skip }, async () => {
   await using site = new Site('10.0.0.1');
   const machine = await site.boot(HOST);
