@@ -18,7 +18,7 @@ import { Volume } from './volume.ts';
 
 const ignore = (): void => undefined;
 
-/** A loaded volume, and a server whose dump is the text of its version. Time passes only in `pass` and `onChunk`. */
+/** A loaded volume, and a server whose dump is the text of its version. Time passes only in `pass`, `onChunk` and `openingMs`. */
 async function stage(t: TestContext, ...flags: string[]) {
   const parent = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   t.after(() => rmSync(parent, { recursive: true }));
@@ -30,7 +30,15 @@ async function stage(t: TestContext, ...flags: string[]) {
   writeFileSync(join(directory, 'dump.rdb'), 'original');
   const [volume, translation] = [new Volume(directory), translate(flags, directory, false)];
   volume.recordSync({ files: await fingerprintsOf(directory, translation.files), version: 0 });
-  const state = { nowMs: 0, version: 0, freeBytes: Infinity, openDumps: 0, onChunk: ignore, onTimer: ignore };
+  const state = {
+    nowMs: 0,
+    version: 0,
+    freeBytes: Infinity,
+    openingMs: 0,
+    openDumps: 0,
+    onChunk: ignore,
+    onTimer: ignore,
+  };
   const clock = {
     monotonicMs: () => state.nowMs,
     wallMs: () => state.nowMs,
@@ -38,6 +46,7 @@ async function stage(t: TestContext, ...flags: string[]) {
   } as Clock;
   const host: RedisHost = {
     async openDump() {
+      state.nowMs += state.openingMs;
       const chunks = [Buffer.from('version '), Buffer.from(String(state.version))];
       const next = (): Buffer | null => (state.onChunk(), chunks.shift() ?? null);
       const totals = { keys: 1, estimatedBytes: 100, rdbVersion: 9, neededRdbVersion: 9 };
@@ -91,6 +100,14 @@ test("a rule needs its time and its changes, leaves a break after a long save, a
     [replaced(), state.openDumps, saves.info['rdb_changes_since_last_save']],
     [['original'], 0, 0],
   );
+});
+
+test('the wait for a checkpoint does not lengthen the break after a save', async (t) => {
+  const { state, pass } = await stage(t, '--save', '1 1');
+  Object.assign(state, { version: 1, openingMs: 60_000 });
+  assert.equal(await pass(1_000), 'version 1');
+  state.version = 2;
+  assert.equal(await pass(1_000), 'version 2');
 });
 
 test('an append-only file is brought up to date without rules, hourly and at a stop', async (t) => {

@@ -24,7 +24,10 @@ import type { Translation } from './translate.ts';
 import type { Volume } from './volume.ts';
 
 const CHECK_EVERY_MS = 500;
-/** After a save, the rules wait this many times as long as it took, so that large dumps do not follow each other without a break. */
+/**
+ * After a save, the rules wait this many times as long as its dump took, so that large dumps do not follow each other without a break. The
+ * wait for a checkpoint before the dump does not count: it can take seconds for a single key.
+ */
 const BREAK_FACTOR = 4;
 /** The rules wait this long after a failure, and twice as long after each further one. */
 const RETRY_MS = { first: 5_000, max: 600_000 } as const;
@@ -315,7 +318,7 @@ export class Saves implements Snapshots {
     const { volume, translation, clock, logger } = this.#parts;
     const { files, rdb } = translation;
     const { signal } = run.controller;
-    const startMs = clock.monotonicMs();
+    let openedMs: number | undefined;
     let breakMsMin = 0;
     try {
       signal.throwIfAborted();
@@ -324,7 +327,11 @@ export class Saves implements Snapshots {
       if (!run.isLast && !(await this.#catchUp())) throw new KvraftError('INVALID_CONFIG', NO_QUORUM);
       const { version, summary, warnings } = await saveFiles(volume, {
         host: this.#host,
-        openDump: (format) => this.#host.openDump(format, this.#isMember),
+        openDump: async (format) => {
+          const dump = await this.#host.openDump(format, this.#isMember);
+          openedMs = clock.monotonicMs();
+          return dump;
+        },
         policy: SAVE_POLICIES[run.kind],
         signal,
         names: {
@@ -354,7 +361,7 @@ export class Saves implements Snapshots {
     } finally {
       const nowMs = clock.monotonicMs();
       this.#runs.delete(run);
-      this.#rulesResumeMs = nowMs + Math.max(breakMsMin, BREAK_FACTOR * (nowMs - startMs));
+      this.#rulesResumeMs = nowMs + Math.max(breakMsMin, BREAK_FACTOR * (nowMs - (openedMs ?? nowMs)));
       if (isInBackground(run) || isRewrite(run)) this.#outcomesOf(run).seconds = this.#secondsOf(run);
     }
   }
