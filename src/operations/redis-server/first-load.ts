@@ -166,15 +166,20 @@ export async function load(
   logger.info({ keys, expired }, `loaded ${counted(keys, 'key')}`);
 }
 
-/** Adds the next steps to the error of a load that has been discarded. */
-export function loadFailure(error: KvraftError, { directory, isLoaded }: Volume): KvraftError {
+/** Adds the next steps to the error of a load that has been discarded. An unexpected error stays as it is, with its stack trace. */
+export function loadFailure(
+  error: unknown,
+  { directory, isLoaded }: Pick<Volume, 'directory' | 'isLoaded'>,
+): unknown {
+  const isExpected = error instanceof KvraftError || (error instanceof Error && lacksSpace(error));
+  if (!isExpected) return error;
   const lines = [error.message];
   if (lacksSpace(error)) lines.push(`The incomplete load has been removed. ${spaceAdvice(directory)}`);
   if (error.cause instanceof RdbError && error.cause.fault !== 'newer')
     lines.push(`Put an intact copy of Redis's files into ${directory}.`);
   lines.push("Redis's files are unchanged, and the next start loads them from the beginning.");
   if (isLoaded) lines.push("kvraft's earlier data is back in place: to keep it, move those files away.");
-  return new KvraftError(error.code, lines.join('\n'));
+  return new KvraftError(error instanceof KvraftError ? error.code : 'NO_SPACE', lines.join('\n'));
 }
 
 export async function recordLoad(

@@ -7,7 +7,7 @@ import type { Logger } from '../../base/logger.ts';
 import { isLoopback } from '../../base/loopback.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import type { Client } from '../../client/index.ts';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { messageOf } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
 import { isTmpfs } from '../../common/memory-files.ts';
 import { supports } from '../../common/releases.ts';
@@ -299,7 +299,7 @@ export async function startRun(parts: RunParts): Promise<Run> {
       await stop();
       if (plan === null || volume.isLoaded) throw error;
       volume.discardLoad();
-      throw error instanceof KvraftError ? loadFailure(error, volume) : error;
+      throw loadFailure(error, volume);
     });
   const leave = async (signal: string): Promise<void> => {
     const wasServing = phase === 'serving';
