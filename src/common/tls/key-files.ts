@@ -31,6 +31,11 @@ type Pems = { readonly [Name in keyof TlsFiles]: Buffer };
 
 const names = ['ca', 'cert', 'key'] as const;
 
+/** Messages name a file by its role, because its setting has different names in kvraft.json, in redis.conf and on the command line. */
+const ROLES = { ca: 'the TLS CA file', cert: 'the TLS certificate file', key: 'the TLS key file' } as const;
+
+const describe = (files: TlsFiles, name: keyof TlsFiles): string => `${ROLES[name]} ${files[name]}`;
+
 /** The minimum interval between checks for changed files. */
 const READ_EVERY_MS = 1_000;
 
@@ -107,7 +112,7 @@ export class KeyFiles {
     const leftMs = timeOf(validTo) - this.#clock.wallMs();
     if (leftMs > LAST_PART * (timeOf(validTo) - timeOf(validFrom))) return;
     const fault = leftMs < 0 ? 'has expired and will be rejected' : 'expires soon';
-    const message = `tls.cert: ${this.#files.cert}, valid until ${validTo}, ${fault}: renew it`;
+    const message = `${describe(this.#files, 'cert')}, valid until ${validTo}, ${fault}: renew it`;
     const daysLeft = Math.floor(leftMs / DAY_MS);
     if (this.#reasons.shouldLog('expiry', `${message} ${daysLeft}`)) this.#logger.warn({}, message);
   }
@@ -120,7 +125,7 @@ function readAll(files: TlsFiles): Pems {
     try {
       return { [name]: readPem(file) };
     } catch (cause) {
-      throw misconfigured(`tls.${name}: ${messageOf(cause)}`, cause);
+      throw misconfigured(`cannot read ${ROLES[name]}: ${messageOf(cause)}`, cause);
     }
   };
   return { ...read('ca'), ...read('cert'), ...read('key') };
@@ -130,13 +135,13 @@ function readAll(files: TlsFiles): Pems {
  * Validates the files and returns the local certificate. Throws `INVALID_CONFIG` with a clearer message than OpenSSL's.
  */
 function check(files: TlsFiles, { ca, cert, key }: Pems): X509Certificate | null {
-  if (ca !== undefined) certificateIn(ca, `tls.ca: ${files.ca}`);
+  if (ca !== undefined) certificateIn(ca, describe(files, 'ca'));
   if (cert === undefined && key === undefined) return null;
   if (cert === undefined || key === undefined)
     throw misconfigured('tls.cert and tls.key must be set together');
-  const certificate = certificateIn(cert, `tls.cert: ${files.cert}`);
-  if (certificate.checkPrivateKey(keyIn(key, `tls.key: ${files.key}`))) return certificate;
-  throw misconfigured(`tls.key: ${files.key} does not match the certificate in ${files.cert}`);
+  const certificate = certificateIn(cert, describe(files, 'cert'));
+  if (certificate.checkPrivateKey(keyIn(key, describe(files, 'key')))) return certificate;
+  throw misconfigured(`${describe(files, 'key')} does not match the certificate in ${files.cert}`);
 }
 
 /** The files must have passed `check`. Of several issuers, as after the renewal of a CA, the one that lasts longest counts. */
@@ -175,7 +180,7 @@ function contextOf(pems: Pems): SecureContext {
   try {
     return createSecureContext(pems);
   } catch (cause) {
-    throw misconfigured(`tls: the certificates cannot be used: ${messageOf(cause)}`, cause);
+    throw misconfigured(`the TLS certificates cannot be used: ${messageOf(cause)}`, cause);
   }
 }
 

@@ -4,12 +4,13 @@
  */
 
 const notTrusted =
-  "the peer's certificate is not from a trusted CA: check the local tls.ca and the peer's tls.cert";
+  "the peer's certificate is not from a trusted CA: check the local CA file and the peer's certificate file";
 const notTls =
   'the peer does not use TLS: configure "tls" on both ends, or change tls.mode one step at a time';
 const otherUse =
   "the peer's certificate has the wrong purpose: its extendedKeyUsage must allow serverAuth, and clientAuth for outgoing connections";
-const notTaken = "the peer rejected the local certificate: check the local tls.cert and the peer's tls.ca";
+const notTaken =
+  "the peer rejected the local certificate: check the local certificate file and the peer's CA file";
 
 /** Permanent errors, which a retry does not fix. */
 const faults: Readonly<Record<string, string>> = {
@@ -26,9 +27,9 @@ const faults: Readonly<Record<string, string>> = {
   ERR_SSL_PACKET_LENGTH_TOO_LONG: notTls,
   ERR_SSL_HTTP_REQUEST: notTls,
   ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE:
-    'the peer presented no certificate: set tls.cert and tls.key on the peer',
+    'the peer presented no certificate: configure a certificate and its key on the peer',
   ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED:
-    'the peer requires a client certificate: set tls.cert and tls.key',
+    'the peer requires a client certificate: configure one, and its key',
   ERR_SSL_TLSV1_ALERT_UNKNOWN_CA: notTaken,
   ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE: notTaken,
   ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED: notTaken,

@@ -73,12 +73,15 @@ test('an invalid TLS file is reported with its path and the problem', async () =
   const cut = join(directory, 'cut');
   writeFileSync(cut, readFileSync(twoCas).subarray(0, -100));
   const cases: [TlsFiles, RegExp][] = [
-    [{ ...files, key: '/nowhere/key' }, /^tls\.key: ENOENT.*\/nowhere\/key/],
-    [{ ...files, cert: text }, /^tls\.cert: .*text contains no PEM certificate/],
-    [{ ...files, ca: text }, /^tls\.ca: .*text contains no PEM certificate/],
-    [{ ...files, ca: cut }, /^tls\.ca: .*cut contains no PEM certificate, or a truncated one/],
-    [{ ...files, key: text }, /^tls\.key: .*text contains no unencrypted PEM private key/],
-    [{ ...files, key: second.key }, /^tls\.key: .*second\.key does not match the certificate in .*server/],
+    [{ ...files, key: '/nowhere/key' }, /^cannot read the TLS key file: ENOENT.*\/nowhere\/key/],
+    [{ ...files, cert: text }, /^the TLS certificate file .*text contains no PEM certificate/],
+    [{ ...files, ca: text }, /^the TLS CA file .*text contains no PEM certificate/],
+    [{ ...files, ca: cut }, /^the TLS CA file .*cut contains no PEM certificate, or a truncated one/],
+    [{ ...files, key: text }, /^the TLS key file .*text contains no unencrypted PEM private key/],
+    [
+      { ...files, key: second.key },
+      /^the TLS key file .*second\.key does not match the certificate in .*server/,
+    ],
     [{ ca: files.ca, cert: files.cert }, /^tls\.cert and tls\.key must be set together/],
   ];
   for (const [faulty, message] of cases)
@@ -101,7 +104,7 @@ test('a client is told why the TLS handshake failed', async (t) => {
 
   const strict = await serve(t, own, { wantsCertificate: true });
   assert.equal(await call(strict, own), 'hello');
-  assert.match(await call(strict, client), /requires a client certificate: set tls\.cert/);
+  assert.match(await call(strict, client), /requires a client certificate: configure one/);
   const stranger = await openTls({ ...(await other.issue('stranger')), ca: files.ca });
   assert.match(await call(strict, stranger), /the client certificate may be missing or untrusted/);
 
@@ -212,11 +215,11 @@ test('new connections use renewed files, but not invalid ones', async (t) => {
   const [half, mismatch, taken, ...rest] = log.lines;
   assert.match(
     half ?? '',
-    /are invalid, keeping the previous ones: tls\.cert: .* contains no PEM certificate/,
+    /are invalid, keeping the previous ones: the TLS certificate file .* contains no PEM certificate/,
   );
   assert.match(
     mismatch ?? '',
-    /are invalid, keeping the previous ones: tls\.key: .* does not match the certificate/,
+    /are invalid, keeping the previous ones: the TLS key file .* does not match the certificate/,
   );
   assert.match(taken ?? '', /new connections use them/);
   assert.deepEqual(rest, []);
