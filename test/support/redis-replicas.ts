@@ -85,6 +85,9 @@ export async function startReplicas(t: TestContext, count: number, ...flags: str
   while (members.length < count)
     members.push(await launchMember(t, [...flags, ...replicaFlags(members[0]!.service)]));
   for (const member of members) await untilReply(member, 'SET started yes', 'OK');
-  if (count >= 3) await untilMembers(members[0]!, 3, count - 3);
+  if (count < 3) return members;
+  await untilMembers(members[0]!, 3, count - 3);
+  // The status also shows a joint configuration, which still needs the primary. The first write commits it, and the second commits its end.
+  for (let write = 0; write < 2; write++) await untilReply(members[0]!, 'SET started yes', 'OK');
   return members;
 }

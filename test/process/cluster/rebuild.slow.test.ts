@@ -50,6 +50,8 @@ test('a rebuild gives up and keeps the data if a member that the quorum needs st
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
   await cluster.leader();
+  // Server 2 counts as a member with data only once it has applied the first entries.
+  await cluster.converged();
   await cluster.kill('SIGKILL', 0);
   cluster.signal('SIGSTOP', 1);
   cluster.startRebuild(0);

@@ -67,6 +67,9 @@ const JOURNEY: Readonly<Record<string, Procedure>> = {
     await cluster.jobsAreDone();
     await follow(cluster, swap, prng);
     await cluster.jobsAreDone();
+    // The next step counts the connections of the session writer, which can wait for the load longer than the queue.
+    const saved = cluster.printed('saved').length;
+    await until('a session is saved', async () => cluster.printed('saved').length > saved, WAIT_MS);
     await cluster.server(0).run('test -d /var/lib/redis/kvraft/server-0');
   },
   async 'make it a cluster, in six commands and with one disconnection'(cluster, prng) {
