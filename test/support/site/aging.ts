@@ -43,12 +43,13 @@ const replaceDead =
   async (cluster) => {
     await cluster.server(id).powerOff();
     const host = await cluster.newHost();
+    // If the dead server was the leader, the status advises its replacement only after the election.
+    await cluster.site.eventually('kvraft put quorum yes');
     const { nextStep } = await cluster.reports('server-down');
     const advice = (/`(kvraft member replace.*)`/.exec(nextStep)?.[1] ?? assert.fail(nextStep)).replace(
       '<host>',
       host,
     );
-    await cluster.site.eventually('kvraft put quorum yes');
     await cluster.interrupt(advice, /\n/);
     await cluster.follow(await cluster.site.run(advice));
     cluster.hosts.set(id, host);
