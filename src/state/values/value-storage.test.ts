@@ -181,6 +181,32 @@ test('garbage collection does not fill a nearly full disk, and continues in the 
   }
 });
 
+test('garbage collection leaves headroom for the values that arrive after it has begun', () => {
+  const FILE_BYTES = 100_000;
+  const value = new Uint8Array(10_000);
+  for (const freeFiles of [6, 8, 12]) {
+    const below = new SmallStorage();
+    const storage = new ValueStorage(below, { ...options, valueFileBytesMin: FILE_BYTES });
+    storage.load();
+    storage.isOn = true;
+    storage.fitTo(64 * FILE_BYTES);
+    for (let i = 0; i < 500; i++) storage.put(`k${i}`, value);
+    assert.ok(storage.separate(Infinity, 0));
+    storage.save();
+    const before = below.fileBytes;
+    below.capacity = before + freeFiles * FILE_BYTES;
+    for (let i = 0; i < 500; i += 10) storage.delete(`k${i}`);
+    storage.defragment('urgent');
+    assert.equal(storage.separate(1, 0), false);
+    for (let i = 0; i < 20; i++) storage.put(`new${i}`, value);
+    assert.ok(storage.separate(Infinity, 0));
+    storage.save();
+    assert.ok(below.fileBytes > before + 2.5 * FILE_BYTES, 'the checkpoint has collected a file');
+    const leftFiles = (below.capacity - below.fileBytes) / FILE_BYTES;
+    assert.ok(leftFiles >= freeFiles / 2 - 0.5, `${leftFiles} of ${freeFiles} files still fit`);
+  }
+});
+
 /** Saves a checkpoint that has collected the only value file, but is not durable yet. */
 function collectedFile(): SmallStorage {
   const below = new SmallStorage();

@@ -441,10 +441,10 @@ export class ValueStorage implements StateStorage {
     if (this.#collection === null) {
       const { valueFileBytesMin } = this.#options;
       const garbage = chooseGarbage([...this.#files.values()], valueFileBytesMin, this.#defragmentation);
-      const files = garbage.length === 0 ? [] : withinSpace(garbage, this.#spaceForCopies);
+      const files = garbage.length === 0 ? [] : this.#thoseThatFit(garbage);
       if (files.length === 0) {
         // If space is short, continue once this checkpoint is durable and has removed the collected files.
-        if (garbage.length > 0 && (this.#collected.length > 0 || this.#headroomBytes > 0)) this.#budget = 0;
+        if (garbage.length > 0 && this.#hasWork) this.#budget = 0;
         else {
           this.hasLeftGarbage ||= garbage.length > 0;
           this.#defragmentation = null;
@@ -462,17 +462,24 @@ export class ValueStorage implements StateStorage {
 
   /**
    * Copies take at most half of the space that was free before them. Only a checkpoint can remove the originals, so a
-   * disk that the copies filled would stay full.
+   * disk that the copies filled would stay full. Commands run meanwhile, so the copies also leave headroom for their
+   * changes, unless the checkpoint would then have nothing to do.
    */
-  get #spaceForCopies(): number {
-    return ((this.#storage.files.freeBytes?.() ?? Infinity) - this.#copiedBytes - this.#headroomBytes) / 2;
+  #thoseThatFit(garbage: readonly ValueFile[]): ValueFile[] {
+    const freeBytes = (this.#storage.files.freeBytes?.() ?? Infinity) - this.#copiedBytes;
+    const files = withinSpace(garbage, (freeBytes - this.#headroomBytes) / 2);
+    return files.length > 0 || this.#hasWork ? files : withinSpace(garbage, freeBytes / 2);
   }
 
-  /** A checkpoint with new values has other changes too, and more are arriving. Copies then leave them this much space. */
   get #headroomBytes(): number {
-    return this.#separatedBytes > 0 && this.#fileBytesMax < Infinity
+    return this.#fileBytesMax < Infinity
       ? Math.min(HEADROOM_FILES * this.#fileBytesMax, HEADROOM_BYTES_MAX)
       : 0;
+  }
+
+  /** Whether the next checkpoint already writes values or removes files. */
+  get #hasWork(): boolean {
+    return this.#separatedBytes > 0 || this.#copiedBytes > 0 || this.#collected.length > 0;
   }
 
   /**
