@@ -168,7 +168,12 @@ describe('administration in the console', { skip: noBrowser }, () => {
     await row(MARKUP).filter({ hasText: 'named' }).first().waitFor();
     const args = ['slow-requests', '--limit', '1000', '--config', cluster.configFile];
     const { stdout } = await new Program(executableOf(root), args).ended();
-    assert.ok(stdout.includes(`, from ${MARKUP}, at server 2`), stdout);
+    // A request that ran for long also shows its connection.
+    const senders = [MARKUP, `${MARKUP} (rpc 127.0.0.1)`];
+    assert.ok(
+      senders.some((sender) => stdout.includes(`: set named, from ${sender}, at server 2`)),
+      stdout,
+    );
   });
 
   test('the name of a holder and the time of a backup outlast the server that handled them', async () => {
