@@ -83,7 +83,7 @@ test('a process that exits during a checkpoint does not hang', async () => {
   }
 });
 
-test('the store works in a worker thread, which can be terminated during a checkpoint', async () => {
+test('the store works in a worker thread, which can exit during a checkpoint', async () => {
   const directory = path.join(root, 'thread');
   let durableIndex = 0;
   for (let incarnation = 0; incarnation < KILLS; incarnation++) {
@@ -91,7 +91,8 @@ test('the store works in a worker thread, which can be terminated during a check
     thread.on('message', (index) => (durableIndex = index as number));
     await messages(thread, 2);
     await new Promise((resolve) => setTimeout(resolve, prng.below(40)));
-    await thread.terminate();
+    thread.postMessage('exit');
+    await once(thread, 'exit');
     const store = openLmdbStore(directory, { clock: realClock, prng: createPrng(1) });
     const { index } = store.position;
     assert.ok(index >= durableIndex);

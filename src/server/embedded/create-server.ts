@@ -89,7 +89,7 @@ async function start(
   const { id, rebuild = false, logger = null, signal } = options;
   refuseAborted(signal);
   const server = new WorkerServer(THREAD, { config, serverId: id, rebuild, logs: logger !== null }, logger);
-  const forget = onAbort(signal, () => server.terminate());
+  const forget = onAbort(signal, () => void server.close());
   try {
     await server.started;
   } catch (error) {

@@ -23,12 +23,12 @@ test('startup fails if the worker thread exits before the server runs', async ()
   await server.closed;
 });
 
-test('startup fails if the worker is terminated while its `started` message is in flight', async () => {
+test('startup fails if the worker is closed while its `started` message is in flight', async () => {
   const onStarted = new Int32Array(new SharedArrayBuffer(4));
   const setup = { config, serverId: failures.neverStops, rebuild: false, logs: false, onStarted };
-  const server = new WorkerServer(THREAD, setup, null);
+  const server = new WorkerServer(THREAD, setup, null, 10);
   assert.notEqual(Atomics.wait(onStarted, 0, 0, 60_000), 'timed-out');
-  server.terminate();
+  void server.close();
   await assert.rejects(server.started, hasCode('STOPPED', /server 4 was closed/));
 });
 

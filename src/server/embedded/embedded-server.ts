@@ -10,7 +10,10 @@ import type { ServerStatus } from '../status/status.ts';
 import { PortClientStream } from './port-client-stream.ts';
 import { errorOf, type HostMessage, type WorkerMessage, type WorkerSetup } from './worker-messages.ts';
 
-/** The worker is terminated if it takes longer to stop. The server then recovers from its log at the next start. */
+/**
+ * The worker is terminated if it takes longer to stop. The server then recovers from its log at the next start. This is a
+ * last resort, because LMDB's addon aborts the whole process if a thread calls it while it is being terminated.
+ */
 const STOP_MS_MAX = 5_000;
 
 /** A cluster member that runs in a worker thread of this program. */
@@ -136,12 +139,6 @@ export class WorkerServer implements EmbeddedServer {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
-  }
-
-  /** Terminates the worker thread without a graceful shutdown. */
-  terminate(): void {
-    this.#isClosing = true;
-    void this.#worker.terminate();
   }
 
   #post(message: HostMessage, transfer: MessagePort[] = []): void {

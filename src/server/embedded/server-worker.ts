@@ -36,7 +36,6 @@ function refuse(error: unknown): never {
 process.on('uncaughtException', (error) => containUncaught(error) || fail(error));
 
 let server: RunningServer | null = null;
-let isStopping = false;
 
 port.on('message', (message: HostMessage) => {
   switch (message.type) {
@@ -49,14 +48,13 @@ port.on('message', (message: HostMessage) => {
     case 'logs-read':
       return logger.read(message.count);
     case 'stop':
-      isStopping = true;
       void stop();
   }
 });
 
+/** A server that is still starting has acknowledged nothing, so its thread exits at once. */
 async function stop(): Promise<void> {
-  if (server === null) return;
-  await server.stop();
+  await server?.stop();
   post({ type: 'stopped' });
   process.exit(0);
 }
@@ -69,4 +67,3 @@ server = await startServer({
   onFatal: fail,
 }).catch(refuse);
 post({ type: 'started' });
-if (isStopping) await stop();

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
+import { Worker } from 'node:worker_threads';
 import { KvraftError } from '#dist/common/errors.js';
 import { silentLogger } from '#dist/base/logger.js';
 import { connect, type Client } from '#dist/client/index.js';
@@ -306,7 +307,9 @@ describe('an embedded server', () => {
     await assert.rejects(createServer({ dataDir: directory }), refused);
   });
 
-  test('aborts its startup when the signal is aborted', async () => {
+  test('aborts its startup when the signal is aborted', async (t) => {
+    // Terminating a thread that uses LMDB can abort the whole program.
+    const terminate = t.mock.method(Worker.prototype, 'terminate');
     const config = await makeConfig(1);
     const options = { id: 0, config, dataDir: join(dataDir, 'aborted') };
     await assert.rejects(createServer({ ...options, signal: AbortSignal.abort() }), { code: 'ABORTED' });
@@ -315,6 +318,7 @@ describe('an embedded server', () => {
     const cause = new Error('enough');
     controller.abort(cause);
     await assert.rejects(starting, { name: 'KvraftError', code: 'ABORTED', cause });
+    assert.equal(terminate.mock.callCount(), 0);
     await (await createServer(options)).close();
   });
 });

@@ -113,5 +113,6 @@ function run([directory, mode]: readonly string[], report: (index: number) => vo
   else checkpointOnce(directory, mode === 'close');
 }
 
+parentPort?.on('message', () => process.exit());
 if (!isMainThread) run(workerData as string[], (index) => parentPort?.postMessage(index));
 else if (process.send !== undefined) run(process.argv.slice(2), (index) => process.send?.(index));
