@@ -147,7 +147,11 @@ export class Deployment {
     let reports: string[] = [];
     const primary = await this.#poll('the servers have one primary', async () => {
       const { servers } = this;
-      reports = await Promise.all(servers.map((server) => this.ask(server, 'info replication')));
+      reports = await Promise.all(
+        servers.map((server) => this.ask(server, 'info replication\ninfo persistence')),
+      );
+      // After its first synchronization, a Redis replica ignores SIGTERM until it has written its append-only file.
+      if (reports.some((report) => /aof_rewrite_(in_progress|scheduled):1/.test(report))) return false;
       const at = reports.findIndex((report) => report.includes('role:master'));
       const online = reports[at]?.match(/state=online/g)?.length ?? 0;
       const linked = reports.filter((report) => report.includes('master_link_status:up')).length;
