@@ -75,11 +75,14 @@ export class Load {
 
 function checkOperations(operations: readonly Operation[]): void {
   const history: History = { header: { model: 'versioned', versionScope: 'store' }, operations };
-  const { verdict } = checkHistory(history);
+  const { verdict, keys } = checkHistory(history);
   if (verdict === 'ok') return;
   const file = join(tmpdir(), `kvraft-history-${process.pid}.jsonl`);
   writeFileSync(file, [...formatHistory(history)].join(''));
   const what =
     verdict === 'illegal' ? 'the history is not linearizable' : 'the linearizability check was inconclusive';
-  throw new Error(`${what}: see "kvraft check ${file} --html page.html"`);
+  // The test runner removes the file, so the message has the history of one key.
+  const key = keys.find((each) => each.verdict === verdict)?.key;
+  const excerpt = formatHistory({ ...history, operations: operations.filter((each) => each.key === key) });
+  throw new Error(`${what}: see "kvraft check ${file} --html page.html"\n${[...excerpt].join('')}`);
 }

@@ -38,6 +38,8 @@ export class Player {
   readonly #firstEpoch = epochNow();
   /** The last version seen for each key. */
   readonly #versions = new Map<string, number>();
+  /** The keys of calls without a result. The player only reads them, because the checker may try every order of such calls. */
+  readonly #doubtfulKeys = new Set<string>();
   /** The number of completed calls. */
   answered = 0;
 
@@ -80,6 +82,7 @@ export class Player {
       this.answered++;
     } catch (error) {
       recorded.unknown();
+      this.#doubtfulKeys.add(invocation.key);
       if (caller.retries) throw error;
     }
   }
@@ -92,6 +95,7 @@ export class Player {
     // Counters have their own key, because other values cannot be incremented.
     const isCount = kind === 'increment' || ((kind === 'getm' || kind === 'delete') && prng.chance(0.2));
     const key = `${PLAYED}${epoch}/${isCount ? 'number' : prng.below(KEYS)}`;
+    if (this.#doubtfulKeys.has(key)) return { kind: 'getm', key };
     const value = `${name}.${number};`;
     const version = this.#versions.get(key) ?? 1;
     switch (kind) {
