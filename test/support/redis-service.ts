@@ -139,3 +139,6 @@ export class RedisService {
     return reply;
   }
 }
+
+/** Whether a reply to INFO shows a running or scheduled rewrite of the append-only file. Redis ignores SIGTERM during its first one. */
+export const isRewriting = (info: string): boolean => /aof_rewrite_(?:in_progress|scheduled):1/.test(info);

@@ -6,6 +6,7 @@ import { COMMAND_MS_MAX, Docker, succeeded, type Container } from '../docker.ts'
 import type { ImageStore } from '../image.ts';
 import { until } from '../processes.ts';
 import { originalOf } from '../redis-services.ts';
+import { isRewriting } from '../redis-service.ts';
 import { IMAGE, type Endpoint, type Service, type Shape, type ShapeFactory } from './shapes.ts';
 
 export type System = 'original' | 'kvraft';
@@ -150,8 +151,7 @@ export class Deployment {
       reports = await Promise.all(
         servers.map((server) => this.ask(server, 'info replication\ninfo persistence')),
       );
-      // After its first synchronization, a Redis replica ignores SIGTERM until it has written its append-only file.
-      if (reports.some((report) => /aof_rewrite_(in_progress|scheduled):1/.test(report))) return false;
+      if (reports.some(isRewriting)) return false;
       const at = reports.findIndex((report) => report.includes('role:master'));
       const online = reports[at]?.match(/state=online/g)?.length ?? 0;
       const linked = reports.filter((report) => report.includes('master_link_status:up')).length;
