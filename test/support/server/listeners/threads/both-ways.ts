@@ -17,6 +17,7 @@ export function bothWays(name: string, run: (t: TestContext) => Promise<void>): 
   for (const threaded of [false, true]) {
     test(threaded ? `${name}, through a thread` : name, async (t) => {
       isThreaded = threaded;
+      t.after(() => (isThreaded = false));
       await run(t);
     });
   }
