@@ -168,8 +168,6 @@ export class WorkerServer implements EmbeddedServer {
         return this.#logger?.[message.level](message.fields, message.message);
       case 'failed':
         this.#reason ??= errorOf(message.error);
-        return;
-      case 'stopped':
     }
   }
 

@@ -55,7 +55,6 @@ port.on('message', (message: HostMessage) => {
 /** A server that is still starting has acknowledged nothing, so its thread exits at once. */
 async function stop(): Promise<void> {
   await server?.stop();
-  post({ type: 'stopped' });
   process.exit(0);
 }
 

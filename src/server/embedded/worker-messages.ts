@@ -28,8 +28,6 @@ export type WorkerMessage =
   | { readonly type: 'started' }
   | { readonly type: 'status'; readonly id: number; readonly status: ServerStatus }
   | { readonly type: 'log'; readonly level: LogLevel; readonly fields: object; readonly message: string }
-  /** The server has shut down cleanly, and the worker is about to exit. */
-  | { readonly type: 'stopped' }
   /** The server could not start or had a fatal error, and the worker is about to exit. */
   | { readonly type: 'failed'; readonly error: ErrorFields };
 
