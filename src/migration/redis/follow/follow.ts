@@ -59,7 +59,8 @@ export async function follow(
   }
   try {
     if (target.hasBegun && options.startOver) await target.advance(incompleteAt(positionOf(info)));
-    const run = (): Promise<void> => followUntilSwitch({ ...ends, target }, begin);
+    const run = (report?: () => Promise<void>): Promise<void> =>
+      followUntilSwitch({ ...ends, target }, () => begin().then(report));
     await (status.takesReports ? ends.health.reportDuring(target, ends.switchover.signal, run) : run());
     await target.end();
   } catch (error) {

@@ -25,11 +25,14 @@ export class ImportHealth {
     else this.#faults.set(part, fault);
   }
 
-  /** Reports while `run` lasts, and why it has failed. A report that is lost makes the import look dead, which is then the best guess. */
+  /**
+   * Reports while `run` lasts, and why it has failed. A report that is lost makes the import look dead, which is then the best guess.
+   * If `run` begins the import, it must await `report`, so that the status shows the importer before the import is ready to switch.
+   */
   async reportDuring(
     target: ImportTarget,
     interrupted: AbortSignal,
-    run: () => Promise<void>,
+    run: (report: () => Promise<void>) => Promise<void>,
   ): Promise<void> {
     const send = async (report: ImporterReport): Promise<void> => {
       if (target.hasBegun) await this.#write(0, [target.reportOf(report)]).catch(() => undefined);
@@ -42,10 +45,11 @@ export class ImportHealth {
       sent = { fault, atMs: performance.now() };
       await send({ state: fault === '' ? 'working' : 'blocked', fault });
     };
+    await check();
     const ended = new AbortController();
     const reporting = repeat(check, { signal: ended.signal, delayMs: CHECK_MS });
     try {
-      await run().finally(() => {
+      await run(check).finally(() => {
         ended.abort();
         return reporting;
       });
