@@ -230,9 +230,11 @@ test('a recovery that dies on a request changes nothing, and then names and skip
   plantBug(cluster, 'kill', [0]);
   cluster.start(0);
   await cluster.converged();
+  // A server can apply an entry before it has written it, unless the majority needs that write.
+  await cluster.kill('SIGKILL', (await cluster.leader()) === 1 ? 2 : 1);
   await sendPoison(cluster);
   await until('server 0 has died', async () => !cluster.running.includes(0));
-  await cluster.kill('SIGKILL', 1, 2);
+  await cluster.kill('SIGKILL', ...cluster.running);
   const identity = identityOf(cluster);
   const recover = (...more: string[]) => runWithBug(cluster, 'kill', 'recover', '0', '--yes', ...more);
   assert.deepEqual([(await recover()).signal, (await recover()).signal], ['SIGKILL', 'SIGKILL']);
