@@ -51,7 +51,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: backup
-          image: 'kvraft:0.6.0'
+          image: 'kvraft:0.7.0'
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

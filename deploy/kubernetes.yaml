@@ -202,7 +202,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: kvraft
-          image: 'kvraft:0.6.0'
+          image: 'kvraft:0.7.0'
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

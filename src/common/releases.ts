@@ -4,14 +4,14 @@
  */
 
 /** The newest release that this build supports. A build also supports every earlier release. */
-export const RELEASE = 6;
+export const RELEASE = 7;
 
 /**
  * The draft of `RELEASE` that this build implements, or 0 once its formats are final. Drafts are not compatible with each
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 0;
+export const DRAFT: number = 1;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -221,6 +221,9 @@ const FEATURES = {
   importReports: 6,
   /** The entry of a server can leave it to the leader whether that server votes. */
   assignedVotes: 6,
+
+  /** The state records the first index of each term. */
+  timeline: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;
@@ -250,7 +253,7 @@ export interface ReleaseNeed extends ReleaseDraft {
 }
 
 /** Indexed by release. */
-const FIRST_VERSIONS = ['', '0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0'];
+const FIRST_VERSIONS = ['', '0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'];
 
 /** The first version of kvraft that supports a release. */
 export const versionFor = (release: number): string => FIRST_VERSIONS[release] ?? '';

@@ -17,6 +17,7 @@ import { SlicedCommands } from './log/sliced-commands.ts';
 import type { StoredLog } from './log/stored-log.ts';
 import { ClusterRelease } from './members/cluster-release.ts';
 import { MemoryReports } from './members/memory-reports.ts';
+import { extendTimeline } from './members/timeline.ts';
 import { PeerHandler, type LoopControl } from './peer-handler.ts';
 import { Requests } from './requests/requests.ts';
 import { StateHolds } from './requests/state-holds.ts';
@@ -109,6 +110,7 @@ export function assemble<Result, Engine extends ReplicaEngine>(
   });
   const unapplied = new Unapplied(parts, (entry) => {
     applier.apply(entry);
+    extendTimeline(store, entry);
     hashes.applied(entry.index);
   });
   const holds = new StateHolds(parts, (...read) => requests.readBarrier(...read), schedule);

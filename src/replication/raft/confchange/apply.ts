@@ -1,4 +1,4 @@
-import type { ConfChangeStep, ConfState, MemberId } from '../types.ts';
+import { NO_MEMBER, type ConfChangeStep, type ConfState, type MemberId } from '../types.ts';
 
 export const isJoint = (conf: ConfState): boolean => conf.votersOutgoing.length > 0;
 
@@ -9,6 +9,10 @@ export function members(conf: ConfState): Set<MemberId> {
 
 export const isVoter = (conf: ConfState, member: MemberId): boolean =>
   conf.voters.includes(member) || conf.votersOutgoing.includes(member);
+
+/** The member that is a quorum by itself, or `NO_MEMBER`. */
+export const soleVoter = (conf: ConfState): MemberId =>
+  conf.voters.length === 1 && !isJoint(conf) ? (conf.voters[0] as MemberId) : NO_MEMBER;
 
 /**
  * Returns the configuration after a change. Adding or removing more than one voter creates a joint

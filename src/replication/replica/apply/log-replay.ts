@@ -5,6 +5,7 @@ import type { Store } from '../../store/store.ts';
 import { applyRelease } from '../members/cluster-release.ts';
 import { EntryApplier } from './entry-applier.ts';
 import { AddressBook } from '../members/address-book.ts';
+import { extendTimeline } from '../members/timeline.ts';
 import { SlicedCommands } from '../log/sliced-commands.ts';
 
 export type ReplayedMachine = Pick<StateMachine, 'apply' | 'upgrade'>;
@@ -40,6 +41,7 @@ export class LogReplay {
 
   apply(entry: Entry): void {
     this.#applier.apply(entry);
+    extendTimeline(this.#store, entry);
     this.#store.advance(entry);
   }
 }

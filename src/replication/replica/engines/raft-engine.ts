@@ -1,4 +1,5 @@
 import { isRaftMessage, type PeerIdentity, type PeerMessage } from '../../net/transport.ts';
+import { soleVoter } from '../../raft/confchange/apply.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
 import { NO_MEMBER, serverOf, type ConfState, type Entry, type MemberId } from '../../raft/types.ts';
 import { Succession } from '../fitness/succession.ts';
@@ -11,6 +12,7 @@ import { handOver } from '../members/hand-over.ts';
 import { Joining } from '../members/joining.ts';
 import { foundingConf, membersOf, refusalOf, type Membership } from '../members/membership.ts';
 import { Moving } from '../members/moving.ts';
+import { timelineOf, type LogPosition, type Timeline } from '../members/timeline.ts';
 import { VoteAssigner } from '../members/vote-assigner.ts';
 import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import { VoteHold } from './vote-hold.ts';
@@ -85,6 +87,21 @@ export class RaftEngine implements ReplicaEngine {
 
   get members(): readonly MemberId[] {
     return membersOf(this.node.confState());
+  }
+
+  /** The history that this server has applied. After a start or with a backlog, it can end before `acknowledged`. */
+  get timeline(): Timeline {
+    return timelineOf(this.#parts.store);
+  }
+
+  /**
+   * The last entry of this server's log that it has reason to consider acknowledged: the last committed one. With a single
+   * voter, it is the last one of all, because that voter commits whatever it has stored.
+   */
+  get acknowledged(): LogPosition {
+    const { node } = this;
+    const index = soleVoter(node.confState()) === NO_MEMBER ? node.commitIndex : node.lastIndex;
+    return { term: node.termAt(index) ?? 0, index };
   }
 
   start(): void {

@@ -239,7 +239,8 @@ export function releaseNeeded(state: StateStorage, entries: readonly Entry[]): R
   return inLog.release > inState.release ? inLog : inState;
 }
 
-function releaseOf(storage: StateStorage): ReleaseNeed {
+/** The cluster version of a state. */
+export function releaseOf(storage: StateStorage): ReleaseNeed {
   const bytes = storage.get(KEY);
   return bytes === undefined ? RELEASE_1 : (JSON.parse(Buffer.from(bytes).toString('utf8')) as ReleaseNeed);
 }

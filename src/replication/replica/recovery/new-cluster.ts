@@ -21,6 +21,7 @@ import type { Done } from '../../wal/vfs.ts';
 import { releaseNeeded } from '../members/cluster-release.ts';
 import { LogReplay, type ReplayedMachine } from '../apply/log-replay.ts';
 import type { Recovery } from '../members/identity.ts';
+import { recordTerm } from '../members/timeline.ts';
 import type { OpenDataDirectory } from '../open/open-data-directory.ts';
 import type { ReplicaOptions } from '../options.ts';
 
@@ -85,6 +86,7 @@ export async function prepareState(
     const { stampMs } = lastPosition(member);
     replay.sliced.retain([]);
     changeState(stampMs);
+    recordTerm(store, start);
     store.advance({ index, term, stampMs });
   } catch (error) {
     // An entry may be half applied, so no checkpoint must follow.
