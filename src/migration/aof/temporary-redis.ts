@@ -10,11 +10,11 @@ const DIRTY_BYTES_MAX = 16 * 1024 * 1024;
 export class TemporaryRedis extends DirectRedis implements AsyncDisposable {
   readonly #state: TemporaryState;
 
-  constructor(signal: AbortSignal) {
+  /** Its clock stands still at `epochMs`. */
+  constructor(signal: AbortSignal, epochMs: number = Date.now()) {
     const state = new TemporaryState('the append-only file', signal);
     const { machine, store } = state;
     const apply = (command: Command): unknown => machine.apply(encodeCommand(command), 0);
-    const epochMs = Date.now();
     machine.load();
     machine.upgrade(RELEASE, 0);
     apply({ command: 'clock', epochMsMin: epochMs, epochMsMax: epochMs, isAfterDowntime: false });

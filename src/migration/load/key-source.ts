@@ -63,7 +63,7 @@ async function openReplay(files: readonly DataFile[], setup: Setup): Promise<Key
       'INVALID_CONFIG',
       'an append-only file needs the kvraft package, instead of kvraft-client',
     );
-  const redis = new module.TemporaryRedis(setup.signal);
+  const redis = new module.TemporaryRedis(setup.signal, setup.nowMs);
   const replay = new module.AofReplay(redis);
   const survey = new Survey(setup.nowMs, setup.destination);
   let total = 0;

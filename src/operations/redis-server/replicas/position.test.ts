@@ -6,9 +6,11 @@ import { aofOf, directoryWith, multiPart, savedAt } from '#test/support/aof.js';
 import { largeCase } from '#test/support/full.js';
 import { laterChangesIn } from '#test/support/later-changes.js';
 import { fileOf, listpack, recordOf, string, time } from '#test/support/rdb.js';
+import { digestOf, laterChanges } from './position.ts';
 
 const [MINUTE_MS, NOW_MS] = [60_000, Date.now()];
-const STOP_MS = NOW_MS - 60 * MINUTE_MS;
+const [STOP_MS, LATER_MS] = [NOW_MS - 60 * MINUTE_MS, NOW_MS + 600 * MINUTE_MS];
+const LOADED_MS = NOW_MS - 45 * MINUTE_MS;
 
 type Files = Readonly<Record<string, Buffer | string>>;
 
@@ -20,11 +22,11 @@ const key = (name: string, value = 'v'): string => recordOf(`\0${string(value)}`
 const expiring = (name: string, atMs: number): string => `\xfc${time(atMs)}${key(name)}`;
 
 /** `history` is a replication id and an offset, or empty. */
-function dump(history: string, records: string, minutes = 0): Directory {
+function dump(history: string, records: string, minutes = 0, version = '7.2.0'): Directory {
   const [id = '', offset = ''] = history.split(' ');
   const savedMs = STOP_MS + minutes * MINUTE_MS;
   const fields = id === '' ? '' : aux('repl-id', id) + aux('repl-offset', offset);
-  return [[{ 'dump.rdb': fileOf(savedAt(savedMs) + fields + records) }, savedMs]];
+  return [[{ 'dump.rdb': fileOf(aux('redis-ver', version) + savedAt(savedMs) + fields + records) }, savedMs]];
 }
 
 const log = (base: string, commands: readonly string[], minutes = 0): Directory => [
@@ -38,9 +40,11 @@ function create(t: TestContext, contents: Directory): string {
   return directory;
 }
 
-const copied = (contents: Directory): Directory => contents.map(([files]) => [files, NOW_MS]);
-
 const [A, B] = [key('a'), key('b')];
+const LONG_KEY = key('k'.repeat(9_000));
+/** A thousand keys that expire within ten minutes before and after this time. */
+const spread = (atMs: number): string =>
+  Array.from({ length: 1_000 }, (_, n) => expiring(`s${n}`, atMs + 1_200 * (n - 500))).join('');
 const list = (...elements: string[]): string => recordOf(`\x12\x01\x02${listpack(...elements)}`);
 
 const CASES: Readonly<
@@ -79,32 +83,91 @@ const CASES: Readonly<
     dump('x 99', A + expiring('b', NOW_MS + 60 * MINUTE_MS), 1),
     /ahead/,
   ],
-  'a newer snapshot without an id, as kvraft writes it': [dump('', B, 1), dump('x 9', A), null],
-  'an older snapshot without an id that has been copied': [
-    copied(dump('', B)),
-    dump('x 9', A, 5),
-    /5 minutes after/,
+  'a key that has expired since the load, beside one that has not': [
+    dump('x 9', expiring('a', NOW_MS - 1) + expiring('b', NOW_MS + MINUTE_MS)),
+    dump('y 99', expiring('b', NOW_MS + MINUTE_MS)),
+    null,
   ],
-  'an append-only file that ended earlier': [log('', ['INCR n', 'INCR n'], 1), log('', ['INCR n']), null],
+  'a key that has expired only on the primary': [
+    dump('x 9', A + expiring('b', NOW_MS - 1_000)),
+    dump('x 99', A + expiring('b', LATER_MS)),
+    /ahead/,
+  ],
+  'a later key that expires soon': [
+    dump('x 9', A),
+    dump('x 99', A + expiring('b', NOW_MS + 5 * MINUTE_MS)),
+    /ahead/,
+  ],
+  'many keys that expire around now': [dump('x 9', spread(NOW_MS)), dump('y 9', spread(NOW_MS)), null],
+  'many keys that expire around now, in an append-only file': [
+    dump('x 9', spread(NOW_MS) + A),
+    log(spread(NOW_MS), ['SET a v']),
+    null,
+  ],
+  'a TTL that is longer by a millisecond': [
+    dump('x 9', expiring('a', LATER_MS)),
+    dump('x 99', expiring('a', LATER_MS + 1)),
+    /other keys or TTLs/,
+  ],
+  'a TTL that has been removed': [dump('x 9', expiring('a', LATER_MS)), dump('x 99', A), /ahead/],
+  'a later TTL of a field': [
+    log('', ['HSET h f v', `HPEXPIREAT h ${LATER_MS} FIELDS 1 f`]),
+    log('', ['HSET h f v', `HPEXPIREAT h ${LATER_MS + 1} FIELDS 1 f`]),
+    /other keys or TTLs/,
+  ],
+  'the own times of a replica of Redis 6': [
+    dump('x 9', spread(NOW_MS), 0, '6.2.6'),
+    dump('x 99', spread(NOW_MS + 20), 0, '6.2.6'),
+    null,
+  ],
+  'a later TTL among the own times of Redis 6': [
+    dump('x 9', spread(LATER_MS) + expiring('a', LATER_MS), 0, '6.2.6'),
+    dump('x 99', spread(LATER_MS + 20) + expiring('a', LATER_MS + MINUTE_MS), 0, '6.2.6'),
+    /ahead/,
+  ],
+  'TTLs that two keys of Redis 6 have traded': [
+    dump('x 9', expiring('a', LATER_MS) + expiring('b', LATER_MS + MINUTE_MS), 0, '6.2.6'),
+    dump('x 99', expiring('b', LATER_MS) + expiring('a', LATER_MS + MINUTE_MS), 0, '6.2.6'),
+    /ahead/,
+  ],
+  'a later key that kvraft cannot represent': [dump('x 9', A), dump('x 99', A + LONG_KEY), /ahead/],
+  'only a key that kvraft cannot represent': [[], dump('x 9', LONG_KEY), /had no files/],
+  'a key that the load has skipped': [dump('x 9', A + LONG_KEY), dump('y 9', A + LONG_KEY), null],
+  'a primary with a later snapshot that has no id': [dump('', B, 1), dump('x 9', A), /no replication offset/],
+  'an append-only file that has diverged, and ended earlier': [
+    log('', ['SET a 1', 'SET b 1'], 5),
+    log('', ['SET a 1', 'SET c 1']),
+    /no replication offset/,
+  ],
   'an append-only file that a later sync has rewritten': [
     log('', ['SET a 1', 'SET a v', 'SADD k x y']),
     log(A + recordOf(`\x14${listpack('y', 'x')}`), [], 1),
     null,
-  ],
-  'an append-only file with later writes': [
-    log('', ['INCR n']),
-    log('', ['INCR n', 'INCR n'], 5),
-    /5 minutes after/,
   ],
   'snapshots from a shutdown beside append-only files': [
     [...log(A, [], 2), ...dump('x 9', A, 3)],
     [...log(B, []), ...dump('y 99', B, 1)],
     /another replication id/,
   ],
-  'outdated snapshots beside append-only files': [
-    [...dump('x 9', A), ...log(A, [], 1)],
-    [...dump('x 5', A), ...log(A, ['SET b v'], 6)],
-    /5 minutes after/,
+  'such snapshots of a replica that lags, whatever their dates': [
+    [...log(A + B, [], 2), ...dump('x 9', A + B)],
+    [...log(A, [], 5), ...dump('x 5', A)],
+    null,
+  ],
+  "a snapshot that lacks the writes in the replica's append-only file, but has a later date": [
+    [...log(A, []), ...dump('x 9', A, 1)],
+    [...log(A + B, []), ...dump('x 5', A, 5)],
+    /no replication offset/,
+  ],
+  "a snapshot with writes that the primary's append-only file lacks": [
+    [...log(A, []), ...dump('x 9', A + B, 1)],
+    dump('x 9', A + B),
+    /no replication offset/,
+  ],
+  'a damaged snapshot beside an append-only file': [
+    [...log(A, []), ...dump('x 9', `${A}\x63`)],
+    log(A, []),
+    null,
   ],
   'a damaged snapshot': [dump('x 9', A), dump('x 99', `${A}\x63`, 1), /cannot be compared.*damaged/],
 };
@@ -119,8 +182,28 @@ for (const [name, [primary, replica, expected]] of Object.entries(CASES))
     `${expected === null ? 'no later changes' : 'later changes'}: ${name}`,
     needsReplay([...primary, ...replica]) ? largeCase : {},
     async (t) => {
-      const found = await laterChangesIn(create(t, replica), create(t, primary), NOW_MS - 5_000);
+      const found = await laterChangesIn(create(t, replica), create(t, primary), LOADED_MS);
       if (expected === null) assert.equal(found, null);
       else assert.match(found ?? '', expected);
     },
   );
+
+test('a digest of release 6 proves the same keys only if none has a TTL', async (t) => {
+  const names = { snapshot: 'dump.rdb', isAppendOnly: false, appendFile: 'a', appendDirectory: 'b' };
+  const compare = async (primary: string, replica: string): Promise<string | null> => {
+    const { startMs, sums } = await digestOf(join(create(t, dump('', primary)), 'dump.rdb'), LOADED_MS);
+    const directory = create(t, dump('', replica));
+    const loaded = { writtenMs: NOW_MS, history: null, digest: { startMs, sums } };
+    return laterChanges({ file: join(directory, 'dump.rdb'), directory, names }, loaded);
+  };
+  assert.equal(await compare(A + expiring('b', LOADED_MS + MINUTE_MS), A), null);
+  assert.match((await compare(A, B)) ?? '', /other keys/);
+  assert.match((await compare(expiring('a', LATER_MS), A)) ?? '', /other keys/);
+  assert.match((await compare(expiring('a', LATER_MS), expiring('a', LATER_MS + 1))) ?? '', /not recorded/);
+});
+
+test('a digest has the sums that release 6 computes', async (t) => {
+  const file = join(create(t, dump('', A + expiring('b', LATER_MS))), 'dump.rdb');
+  const { sums } = await digestOf(file, LOADED_MS);
+  assert.deepEqual([sums.length, sums[15], sums[31]], [32, 525_086_133, 1_313_239_497]);
+});

@@ -1,27 +1,33 @@
 /**
- * Decides whether a replica's Redis files have changes that the primary's files lack, as after a failover by Sentinel.
+ * Decides whether a replica's Redis files can have changes that the primary's files lack, as after a failover by Sentinel.
  *
- * A snapshot has the id of its replication history and its offset in it. A replica at or before the primary's offset has nothing new. A
- * larger offset proves nothing, because PINGs and the messages of Sentinels count too, and neither does the new id of a promoted replica.
- * An append-only file has no id, so only the time of its last write shows that it is older. In all other cases, the keys are compared.
+ * Any difference counts, unless the replica has no keys, or its place in the replication history proves that it only lags behind. A
+ * snapshot has the id of that history and its offset in it. A larger offset proves nothing, because PINGs and the messages of Sentinels
+ * count too, and neither does the new id of a promoted replica. In these cases, the keys are compared. The dates of files are never used.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { DATABASES_MAX } from '../../../api/collections/commands.ts';
-import { ageText } from '../../../base/age-text.ts';
 import { counted } from '../../../base/counted.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { hasCode, messageOf } from '../../../common/errors.ts';
 import { silentReporter } from '../../../common/reporter.ts';
 import { DatabaseMap } from '../../../migration/database-map.ts';
 import { DataFile } from '../../../migration/load/data-file.ts';
 import { selectFiles } from '../../../migration/load/select-files.ts';
 import type { FileNames } from '../settings.ts';
-import { DigestBuilder, lastingSums, type Digest } from './content-digest.ts';
+import { DigestBuilder, hasSameKeys, isEmpty, type Digest } from './content-digest.ts';
+
+interface History {
+  readonly id: string;
+  readonly offset: number;
+}
 
 export interface Position {
-  /** The time at which a snapshot was taken, or of the last write to an append-only file. */
+  /** Release 6 takes an earlier time for a proof that a replica has nothing new. It is 0 since then, so that it compares the keys. */
   readonly writtenMs: number;
-  readonly history: { readonly id: string; readonly offset: number } | null;
+  readonly history: History | null;
+  /** Whether the files can be from Redis 6, whose replicas compute their own expiry times. Absent before release 7. */
+  readonly hasOwnTimes?: boolean;
   /** Without it, all keys of a replica count as different. */
   readonly digest?: Digest;
 }
@@ -33,8 +39,8 @@ export interface ReplicaFiles {
 }
 
 /**
- * Reads only headers and metadata. `file` is the result of `fileToLoad`, and `digest` is from a `DigestBuilder` that has received the
- * items of its load.
+ * `file` is the result of `fileToLoad`, and `digest` is from a `DigestBuilder` that has received the items of its load. This reads only
+ * headers, and the snapshot beside an append-only file if that Redis has had replicas.
  */
 export async function positionOf(
   file: string | null,
@@ -44,37 +50,38 @@ export async function positionOf(
 ): Promise<Position | null> {
   if (file === null) return null;
   const snapshot = join(directory, names.snapshot);
-  const position = file === snapshot ? await snapshotPosition(file) : await logPosition(file, snapshot);
-  return { ...position, ...(digest !== undefined && { digest }) };
+  const history = file === snapshot ? await historyOf(file) : await historyBeside(snapshot, digest);
+  const hasOwnTimes = !file.endsWith('.manifest') && (await canBeFromRedis6(file));
+  return { writtenMs: 0, history, hasOwnTimes, ...(digest !== undefined && { digest }) };
 }
 
-async function snapshotPosition(path: string): Promise<Position> {
+async function metadataOf(path: string): Promise<Map<string, string>> {
   await using file = await DataFile.open({ path, name: path });
-  const [fields, savedMs] = [await file.metadata(), await file.savedMs()];
+  return await file.metadata();
+}
+
+/** A single file of commands has no version. */
+const canBeFromRedis6 = async (path: string): Promise<boolean> =>
+  parseInt((await metadataOf(path)).get('redis-ver') ?? '6', 10) <= 6;
+
+async function historyOf(snapshot: string): Promise<History | null> {
+  const fields = await metadataOf(snapshot);
   const [id, offset] = [fields.get('repl-id'), Number(fields.get('repl-offset'))];
-  return {
-    // The snapshot's own time survives a copy, but has no fraction of a second.
-    writtenMs:
-      savedMs === null ? file.modifiedMs : Math.min(Math.max(savedMs, file.modifiedMs), savedMs + 999),
-    history: id !== undefined && Number.isSafeInteger(offset) ? { id, offset } : null,
-  };
+  return id !== undefined && Number.isSafeInteger(offset) ? { id, offset } : null;
 }
 
-/** A snapshot from after the last write, as from a shutdown, has the history that the append-only file lacks. */
-async function logPosition(path: string, snapshot: string): Promise<Position> {
-  let writtenMs = 0;
-  for (const part of await partsOf(path)) {
-    await using file = await DataFile.open({ path: part, name: part });
-    const partMs = part.endsWith('.base.rdb') ? (await snapshotPosition(part)).writtenMs : file.modifiedMs;
-    if (file.size > 0) writtenMs = Math.max(writtenMs, partMs);
+/** An append-only file has no history. That of a snapshot with the same keys, as from a shutdown, applies to it. */
+async function historyBeside(snapshot: string, digest: Digest | undefined): Promise<History | null> {
+  const history = existsSync(snapshot) ? await historyOf(snapshot) : null;
+  if (history === null || digest === undefined) return null;
+  try {
+    const saved = await digestOf(snapshot, digest.startMs);
+    return hasSameKeys(saved, digest, Date.now(), await canBeFromRedis6(snapshot)) ? history : null;
+  } catch (error) {
+    // Redis does not read this snapshot, so damage in it must not prevent a start.
+    if (hasCode(error, 'INVALID_ARGUMENT')) return null;
+    throw error;
   }
-  const saved = existsSync(snapshot) ? await snapshotPosition(snapshot) : null;
-  return { writtenMs, history: saved !== null && saved.writtenMs >= writtenMs ? saved.history : null };
-}
-
-async function partsOf(path: string): Promise<string[]> {
-  const { files } = await selectFiles({ path, name: path }, silentReporter);
-  return files.map((file) => file.path);
 }
 
 /**
@@ -83,50 +90,50 @@ async function partsOf(path: string): Promise<string[]> {
  */
 export async function laterChanges(replica: ReplicaFiles, loaded: Position | null): Promise<string | null> {
   const { file, directory, names } = replica;
+  if (file === null) return null;
   try {
-    const own = await positionOf(file, directory, names);
-    if (file === null || own === null) return null;
-    const reason = suspicion(own, loaded);
-    if (reason === null) return null;
+    if (isBehind(await positionOf(file, directory, names), loaded)) return null;
+    // As of the primary's load, equal files have equal digests, whatever has expired since.
     const digest = await digestOf(file, loaded?.digest?.startMs ?? Date.now());
-    const nowMs = Date.now();
-    const sums = lastingSums(digest, nowMs);
-    const isSame = loaded?.digest !== undefined && String(sums) === String(lastingSums(loaded.digest, nowMs));
-    return isSame || isEmpty(sums) ? null : reason;
+    if (isEmpty(digest, Date.now())) return null;
+    if (loaded === null) return 'they have keys, and the primary had no files';
+    const own = (await positionOf(file, directory, names, digest)) as Position;
+    const allowsDrift = own.hasOwnTimes === true && loaded.hasOwnTimes === true;
+    const isSame = loaded.digest !== undefined && hasSameKeys(digest, loaded.digest, Date.now(), allowsDrift);
+    return isSame || isBehind(own, loaded) ? null : differenceOf(own, loaded);
   } catch (error) {
-    if (!(error instanceof KvraftError && error.code === 'INVALID_ARGUMENT')) throw error;
-    return `they cannot be compared with the primary's (${error.message})`;
+    if (!hasCode(error, 'INVALID_ARGUMENT')) throw error;
+    return `they cannot be compared with the primary's (${messageOf(error)})`;
   }
 }
 
-const isEmpty = (sums: readonly number[]): boolean => sums.every((sum) => sum === 0);
+function isBehind(own: Position | null, loaded: Position | null): boolean {
+  const [mine, other] = [own?.history ?? null, loaded?.history ?? null];
+  return mine !== null && mine.id === other?.id && mine.offset <= other.offset;
+}
 
-/** Returns null if the positions show that the replica is not ahead, and otherwise what to report if its keys differ. */
-function suspicion(own: Position, loaded: Position | null): string | null {
-  if (loaded === null) return 'they have keys, and the primary had no files';
-  if (own.history !== null && loaded.history !== null) {
-    if (own.history.id !== loaded.history.id)
-      return 'they have other keys and another replication id, as after a failover';
-    const ahead = own.history.offset - loaded.history.offset;
-    return ahead > 0
-      ? `they have other keys, and their replication offset is ${counted(ahead, 'byte')} ahead`
-      : null;
-  }
-  // A primary that has lost its volume has newer files than its replicas.
-  if (loaded.digest !== undefined && isEmpty(loaded.digest.sums))
+function differenceOf({ history }: Position, loaded: Position): string {
+  if (loaded.digest !== undefined && isEmpty(loaded.digest, 0))
     return "they have keys, and the primary's files had none";
-  const laterMs = own.writtenMs - loaded.writtenMs;
-  if (laterMs < 0) return null;
-  return `they have other keys, and were written ${ageText(laterMs)} after the primary's`;
+  const what =
+    loaded.digest?.buckets === undefined
+      ? 'they have other keys, or TTLs that the version of the first load has not recorded'
+      : 'they have other keys or TTLs';
+  if (history === null || loaded.history === null)
+    return `${what}, and no replication offset shows that they only lag behind`;
+  return history.id === loaded.history.id
+    ? `${what}, and their replication offset is ${counted(history.offset - loaded.history.offset, 'byte')} ahead`
+    : `${what}, and another replication id, as after a failover`;
 }
 
-/** Reads the keys as a load does. */
+/** Reads the keys as a load at `startMs` does. */
 export async function digestOf(path: string, startMs: number): Promise<Digest> {
   const { openKeys } = await import('../../../migration/load/key-source.ts');
   const builder = new DigestBuilder(startMs);
   const files: DataFile[] = [];
   try {
-    for (const part of await partsOf(path)) files.push(await DataFile.open({ path: part, name: part }));
+    const parts = await selectFiles({ path, name: path }, silentReporter);
+    for (const part of parts.files) files.push(await DataFile.open(part));
     await using keys = await openKeys(files, {
       nowMs: startMs,
       destination: { map: new DatabaseMap(), count: DATABASES_MAX },
