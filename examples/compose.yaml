@@ -19,6 +19,8 @@ x-server: &server
       aliases: [redis-any]
   environment:
     REDISCLI_AUTH: &password ${REDIS_PASSWORD:-change-me}
+    # An empty primary waits for both replicas, because either can have the data.
+    KVRAFT_REPLICAS: 2
   healthcheck:
     test: redis-cli ping | grep PONG
     interval: 5s

@@ -105,9 +105,14 @@ export const TASKS = {
     'cannot save the list of members and administrators',
     'check the free space and the permissions of the directories with its configuration and its data',
   ],
+  conflict: [
+    LASTING_ERROR,
+    'cannot tell whose data counts',
+    'run the command that the message names (docs/redis-replicas.md#whose-data-counts)',
+  ],
   replicaof: [
     LASTING,
-    'cannot use the server of its `replicaof`',
+    'cannot form its cluster of `replicaof`',
     'remove the cause; it tries again by itself',
   ],
   'replica-refused': [
@@ -123,7 +128,7 @@ export const TASKS = {
   'replica-files': [
     LASTING_ERROR,
     'may have loaded older data than a replica has',
-    "the replica's log names the two choices",
+    'run `kvraft settle` beside that replica',
   ],
   'lost-writes': [
     LASTING_ERROR,

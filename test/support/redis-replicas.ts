@@ -1,4 +1,6 @@
 /** A primary and its replicas, as `kvraft redis-server` processes on this machine. */
+import assert from 'node:assert/strict';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { orNull } from '#dist/base/or-null.js';
@@ -90,4 +92,38 @@ export async function startReplicas(t: TestContext, count: number, ...flags: str
   // The status also shows a joint configuration, which still needs the primary. The first write commits it, and the second commits its end.
   for (let write = 0; write < 2; write++) await untilReply(members[0]!, 'SET started yes', 'OK');
   return members;
+}
+
+export const volumeOf = ({ service }: Member): string => join(service.directory, 'kvraft');
+
+export async function wipe(member: Member): Promise<void> {
+  await member.process.stop('SIGKILL');
+  for (const name of readdirSync(member.service.directory))
+    rmSync(join(member.service.directory, name), { recursive: true });
+}
+
+export async function restart(
+  member: Member,
+  change: (flags: string[]) => string[] = (flags) => flags,
+): Promise<void> {
+  await member.process.stop();
+  member.flags = change(member.flags);
+  relaunch(member);
+  assert.ok(await member.process.ready(), member.process.log);
+}
+
+/** A directory with the dump of a Redis that has run these commands. */
+export async function usedByRedis(t: TestContext, commands: string): Promise<RedisService> {
+  const service = await RedisService.create(t);
+  const redis = await service.start('redis-server');
+  await service.ask(commands);
+  await redis.stop();
+  return service;
+}
+
+/** Runs a command beside a member, and returns its output. */
+export async function succeed({ service }: Member, ...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await service.kvraft(...args);
+  assert.equal(code, 0, stdout + stderr);
+  return stdout;
 }

@@ -15,6 +15,7 @@ export const loadCommands: LoadCommands = commandsOf({
   'Backup and migration:': {
     ...backupCommands,
     recover: async (program) => (await import('../recover/recover-command.ts')).registerRecover(program),
+    settle: async (program) => (await import('../recover/settle-command.ts')).registerSettle(program),
   },
   'Cluster:': {
     dev: async (program) => (await import('../serve/dev-command.ts')).registerDev(program),

@@ -7,6 +7,7 @@ import type { Logger } from '../../base/logger.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { lacksSpace } from '../../replication/store/backend.ts';
+import { recordDiscard } from '../../server/members/replicaof/member-record.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
 import { OPERATOR } from '../config/layout.ts';
 import { spaceAdvice } from './load-space.ts';
@@ -105,7 +106,9 @@ function keepsData(
   logger: Logger,
 ): boolean {
   const { files, changed, restored } = comparison;
-  if (changed.length === 0 && (restored.length === 0 || volume.has('unchanged'))) {
+  // The other members can have acknowledged writes since this one has stopped.
+  const isMember = volume.member.stage === 'member';
+  if (changed.length === 0 && (restored.length === 0 || (volume.has('unchanged') && !isMember))) {
     // Redis's files can be absent for a while, or under names that this start does not use.
     const absent = volume.record.files.filter(({ name }) => !files.some((file) => file.name === name));
     try {
@@ -116,6 +119,7 @@ function keepsData(
     }
     return true;
   }
+  if (isMember) return ![volume.choice, ...choices].includes(comparison.choices.redis);
   if (choices.includes(comparison.choices.kvraft)) {
     volume.unmark('unchanged');
     volume.recordSync({ files, names, version: null, isWriteBack: false });
@@ -191,14 +195,7 @@ export async function recordLoad(
   const files = await plan.files;
   const rdbVersion = await rdbVersionOf(volume.directory, files, volume.record.rdbVersion);
   const loaded = await positionOf(file, volume.directory, names, digest);
-  volume.recordSync({
-    files,
-    names,
-    version,
-    rdbVersion,
-    isWriteBack: false,
-    loaded,
-    foundedAtMs: Date.now(),
-  });
+  volume.recordSync({ files, names, version, rdbVersion, isWriteBack: false, loaded });
+  recordDiscard(volume);
   volume.unmark('loading');
 }

@@ -12,7 +12,7 @@ import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { RedisSocket, type RedisEndpoint } from '../../migration/redis/redis-socket.ts';
 import { failureOf, outgoingTlsOptions } from './outgoing.ts';
-import { Contact } from './replicas/contact.ts';
+import { connect } from './replicas/contact.ts';
 
 const host = '127.0.0.1';
 
@@ -50,8 +50,8 @@ test('a server that replies is not reported as unreachable, whatever its reply m
   const port = await serve(t, (socket, text) =>
     socket.write(text.includes('PING') ? '+PONG\r\n' : `-ERR ${replies.shift()}\r\n`),
   );
-  using contact = new Contact({ host, port }, { user: '', password: '', tls: null, tlsOptions: () => null });
-  const ask = (): Promise<unknown> => contact.ask('describe', {});
+  const credentials = { user: '', password: '', tls: null, tlsOptions: () => null };
+  const ask = async (): Promise<unknown> => (await connect({ host, port }, credentials)).ask('describe', {});
   await assert.rejects(ask(), { message: refusal, retryable: false });
   await assert.rejects(ask(), { message: 'it is restarting', retryable: true });
 });

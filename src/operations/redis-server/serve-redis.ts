@@ -5,6 +5,7 @@ import { FailureLog } from '../../common/failure-log.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import type { ServerIncarnation } from '../../server/runtime/server.ts';
 import { ConfiguredUsers } from './configured-users.ts';
+import { replicaCount } from './replicas/replica-config.ts';
 import { startRun, type Run, type RunParts } from './server-run.ts';
 import { checkEnvironment, redisRunningIn, writePidFile } from './surroundings.ts';
 import type { Translation } from './translate.ts';
@@ -31,6 +32,7 @@ export async function prepareRedis(translation: Translation) {
     isOpen: configured.wasDefaultOpen,
     isSupervised: translation.isSupervised,
   });
+  replicaCount(process.env);
   await lockDirectory(volume.volume);
   let run: Run;
   const start = async ({ onFatal, ...incarnation }: ServerIncarnation) => {
@@ -44,7 +46,7 @@ export async function prepareRedis(translation: Translation) {
       if (isStopping) return;
       const again = async (): Promise<void> => {
         await run.stop();
-        await change?.();
+        await change();
         run = await startRun(parts);
         if (!isStopping) await run.open();
       };

@@ -1,5 +1,5 @@
 /** One run of the server. A primary sets the users, opens the Redis ports, and then loads Redis's data. Joining a cluster takes another run. */
-import { statfsSync } from 'node:fs';
+import { readFileSync, statfsSync } from 'node:fs';
 import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
 import { resolve } from 'node:path';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
@@ -12,6 +12,7 @@ import type { FailureLog } from '../../common/failure-log.ts';
 import { isTmpfs } from '../../common/memory-files.ts';
 import { supports } from '../../common/releases.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
+import { prepareVolume } from '../../server/members/replicaof/member-record.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { SaveAtStop } from '../../server/protocols/redis/snapshots.ts';
 import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
@@ -24,12 +25,11 @@ import { applyDatabases, prepareDatabases } from './databases.ts';
 import { load, loadFailure, planLoad, recordLoad, type LoadPlan } from './first-load.ts';
 import { LoadProgress } from './load-progress.ts';
 import { redisSource } from './own-server.ts';
-import { credentialsOf } from './replicas/contact.ts';
-import { CLAIMABLE_MS } from './replicas/decisions.ts';
+import { credentialsOf, networkOf } from './replicas/contact.ts';
+import { memberFiles, NO_CHANGED_FILES } from './replicas/member-files.ts';
+import { isCache, replicaConfigOf } from './replicas/replica-config.ts';
 import { endpointsAt, successorOf } from './replicas/own-address.ts';
 import { ReplicaSet, type ReplicaSetParts } from './replicas/replica-set.ts';
-import { settingsReportOf } from './replicas/shared-config.ts';
-import { prepareVolume } from './replicas/volume-stages.ts';
 import { Saves } from './saves.ts';
 import type { Translation } from './translate.ts';
 import { setUsers } from './users.ts';
@@ -54,7 +54,7 @@ async function redisSettingsOf(
   const keys = await openTls(tls.port === 0 ? null : { cert, key, ...(tls.ca !== '' && { ca }) }, logger);
   return {
     ...translation,
-    isMemoryOnly: translation.saveRules.length === 0 && !translation.files.isAppendOnly,
+    isMemoryOnly: isCache(translation),
     tls: keys && { ...tls, keys, files: { cert, key, ca } },
     socket: socket.path === '' ? null : { ...socket, path: resolve(directory, socket.path) },
     process: {
@@ -66,7 +66,7 @@ async function redisSettingsOf(
   };
 }
 
-const isLocal = ({ bind, port, tls }: RedisSettings): boolean =>
+const isLocal = ({ bind, port, tls }: PortSettings): boolean =>
   bind.every((address) => isLoopback(bindName(address))) || (port === 0 && tls === null);
 
 function logReady(settings: RedisSettings, logger: Logger): void {
@@ -180,7 +180,9 @@ export interface Run {
 async function startServer(parts: RunParts, ports: PortSettings, whyClosed: (hasUsers: boolean) => string) {
   const { volume, translation, configured, logger } = parts;
   volume.discardSave();
-  prepareVolume(volume, translation, logger);
+  const hasPrimary = translation.replication.primary !== null;
+  if (hasPrimary && volume.has('loading')) volume.discardLoad();
+  prepareVolume(volume, hasPrimary, logger);
   const { stage, host: earlier } = volume.member;
   const credentials = credentialsOf(translation);
   const interfaces = (): NetworkInterfaceInfo[] =>
@@ -195,18 +197,26 @@ async function startServer(parts: RunParts, ports: PortSettings, whyClosed: (has
     replicationTls: credentials.tls,
   });
   noteQuoting(volume, configured.quoted, logger);
-  const isPrimary = translation.replication.primary === null && (stage === 'alone' || stage === 'member');
+  const isPrimary = !hasPrimary && (stage === 'alone' || stage === 'member');
   const plan = isPrimary ? await planLoad(volume, translation, logger) : null;
-  const hasChangedFiles =
-    !isPrimary && stage === 'member' && (await volume.compare(translation.files)).changed.length > 0;
+  const hasOwnFiles = plan !== null || (isPrimary && stage === 'alone');
+  const files = hasOwnFiles ? NO_CHANGED_FILES : await memberFiles(volume, translation, logger);
+  if (stage === 'joining') volume.updateRecord({ names: translation.files });
   volume.unmark('unchanged');
   volume.unmark('nosave');
   volume.unmark('not-ready');
   const server = await launch(source, { logger, onFatal: parts.onFatal });
+  const { config } = source.config;
+  const { file = null, text = '' } = config.secret ?? {};
+  const isReachable = !isLocal(ports) && !(ports.isProtected && configured.wasDefaultOpen);
   const replicas = new ReplicaSet({
-    ...{ ...parts, server, credentials, host, hasChangedFiles },
-    config: source.config.config,
-    settings: settingsReportOf(translation, configured),
+    ...{ ...parts, server, host, files, usesTls: credentials.tls !== null },
+    config: replicaConfigOf(translation, configured, isReachable),
+    network: await networkOf(config, credentials, logger),
+    secrets: () => ({
+      secret: file === null ? text : readFileSync(file, 'utf8'),
+      token: readFileSync(volume.tokenFile, 'utf8'),
+    }),
   });
   return { server, replicas, plan, isMember };
 }
@@ -276,11 +286,6 @@ export async function startRun(parts: RunParts): Promise<Run> {
       await recordLoad(plan, setup, server.version);
     }
     const ready = newSaves();
-    const canHaveReplicas = !isLocal(settings) && !(settings.isProtected && configured.wasDefaultOpen);
-    const { loaded, foundedAtMs = 0 } = volume.record;
-    const isNew = loaded === null && Date.now() - foundedAtMs < CLAIMABLE_MS;
-    if (volume.member.stage === 'alone' && server.version === 0 && isNew && canHaveReplicas)
-      replicas.awaitClaims();
     if (phase === 'starting') phase = 'serving';
     await server.serveRedis(settings, ready);
   };

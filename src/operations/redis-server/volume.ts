@@ -29,7 +29,8 @@ import { ALONE } from '../../server/config/plain-config.ts';
 import { dataDirectories, REDIS_TOKEN_FILE, REDIS_VOLUME, singleFileOf } from '../config/layout.ts';
 import { SECRET_FILE } from '../config/new-config.ts';
 import { fingerprintsOf, stampsOf, type Fingerprint } from './redis-files.ts';
-import type { MemberRecord } from './replicas/member-record.ts';
+import type { MemberRecord, MemberVolume } from '../../server/members/replicaof/member-record.ts';
+import type { Invitation } from '../../server/members/replicaof/messages.ts';
 import type { Position } from './replicas/position.ts';
 import type { FileNames } from './settings.ts';
 import { invalid } from './syntax.ts';
@@ -48,10 +49,8 @@ export interface SyncRecord {
   /** As of the last start. */
   readonly names?: FileNames;
   readonly rdbVersion?: string | undefined;
-  /** The files that the cluster began with, or null if there were none. Absent before release 6. */
+  /** The files that the cluster began with or an operator has since given up, or null if there were none. Absent before release 6. */
   readonly loaded?: Position | null;
-  /** The end of the load, if this server has founded its cluster. */
-  readonly foundedAtMs?: number | undefined;
 }
 
 const MEMBER_FILE = 'replicas.json';
@@ -78,15 +77,15 @@ export interface Comparison {
   readonly choices: { readonly redis: string; readonly kvraft: string };
 }
 
-export class Volume {
+export class Volume implements MemberVolume {
   /** Redis's directory. */
   readonly directory: string;
   readonly volume: string;
   readonly singleFile: string;
   readonly tokenFile: string;
   readonly secretFile: string;
-  /** The path of the data that this process has given up for a cluster, or null. */
-  abandonedData: string | null = null;
+  /** The value of `--use-data` that an operator has chosen while this process was running. */
+  choice = '';
   #member: MemberRecord;
   /** The files at the last comparison, so that a changed one is not read again for each save that it prevents. */
   #compared: readonly Fingerprint[] = [];
@@ -127,12 +126,28 @@ export class Volume {
     this.#member = member;
   }
 
-  /** Removes the data of a stopped server, and all that describes it. If it `keeps` the data, that becomes `abandonedData`. */
-  clearData(keeps: boolean): void {
-    if (keeps && existsSync(this.#data)) this.abandonedData = this.#moveData();
+  get loaded(): Position | null {
+    return this.record.loaded ?? null;
+  }
+
+  adopt({ secret, token, loaded }: Invitation): void {
+    replaceFile(this.secretFile, secret, PRIVATE_FILE);
+    replaceFile(this.tokenFile, token, PRIVATE_FILE);
+    this.recordSync({
+      files: this.record.files,
+      version: null,
+      isWriteBack: false,
+      loaded: loaded as Position | null,
+    });
+  }
+
+  /** Removes the data of a stopped server, and all that describes it. Returns its new path if it `keeps` the data. */
+  clearData(keeps: boolean): string | null {
+    const path = keeps && existsSync(this.#data) ? this.#moveData() : null;
     for (const each of [this.#data, this.#path('users.json')]) rmSync(each, { recursive: true, force: true });
     for (const mark of ['loading', 'unchanged', 'nosave'] as const) this.unmark(mark);
     nodeVfs.syncDirectory(this.volume);
+    return path;
   }
 
   /** Makes the next start of a volume without data a first one. */

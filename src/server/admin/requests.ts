@@ -4,7 +4,7 @@
  */
 import { WRITTEN_VERSIONS } from '../../api/redis/rdb/format.ts';
 import { kindsOfHolding } from '../../api/http/holders.ts';
-import { invalid } from '../../common/errors.ts';
+import { invalid, messageOf } from '../../common/errors.ts';
 import { isEndpoints } from '../../replication/net/server-address.ts';
 import { flag, list, made, oneOf, optional, text, whole, type Shape } from '../protocols/http/http-shapes.ts';
 import type { ChangeAnswer, MemberChange } from '../../replication/replica/members/changes.ts';
@@ -23,6 +23,8 @@ import { SERVER_ID_MAX } from '../config/config.ts';
 import { visibleObservation, visibleOverview } from '../cluster/overview.ts';
 import type { Integrity } from '../integrity/integrity.ts';
 import { answerJoin, type JoinParts } from '../members/join.ts';
+import type { Announcing } from '../members/announcing.ts';
+import type { PeerStatus } from '../members/joiner/standing.ts';
 import { planChange } from '../members/plan.ts';
 import { compact, readDisks, type CompactionHost } from '../space/compaction.ts';
 import type { LocalSpace } from '../space/local-space.ts';
@@ -38,7 +40,7 @@ import { adoptionRequests, type AdoptionHost } from './adoption-requests.ts';
 import { keyRequests } from './key-requests.ts';
 import type { KvService } from '../service/kv-service.ts';
 import type { SavedFiles, Snapshots, WriteBackRequest } from '../protocols/redis/snapshots.ts';
-import type { Replication } from '../protocols/redis/replication.ts';
+import type { Replication, SettleRequest, Settlement } from '../protocols/redis/replication.ts';
 import { clientActions } from '../service/redis/clients.ts';
 
 /** The parts of a server that the handlers use. */
@@ -54,8 +56,9 @@ export interface AdminHost extends AdoptionHost, PresenceParts, JoinParts {
   readonly diagnostics: Diagnostics;
   readonly space: LocalSpace;
   readonly survivor: () => Survivor;
+  readonly history: Announcing['history'];
   /** Null until `redis-server` has opened its ports. */
-  readonly replication: () => Pick<Replication, 'settings'> | null;
+  readonly replication: () => Pick<Replication, 'settings' | 'settle'> | null;
   /** Null unless the server has taken the place of a Redis, and has opened its ports. */
   readonly snapshots: () => Snapshots | null;
   /** Restarts this server as the only member of a new cluster. */
@@ -211,6 +214,45 @@ export const adminRequests = {
     needs: 'secret',
     shape: none,
     handle: ({ replication }: AdminHost) => ({ settings: replication()?.settings ?? null }),
+  }),
+  /** The part of the status that a joiner needs, and the history that it takes as proof. */
+  standing: peer({
+    needs: 'secret',
+    shape: none,
+    handle(host: AdminHost): PeerStatus {
+      const { id, clusterId, leaderId, voters, learners, members, lastApplied, ...rest } = host.status();
+      const {
+        formerClusterIds = [],
+        places = [],
+        arePlacesReplicated = false,
+        closed = '',
+        awaitsRestore,
+      } = rest;
+      return {
+        ...{ id, clusterId, leaderId, voters, learners, members, lastApplied },
+        ...{
+          formerClusterIds,
+          places,
+          arePlacesReplicated,
+          closed,
+          ...(awaitsRestore && { awaitsRestore }),
+          ...host.history(),
+        },
+      };
+    },
+  }),
+  settle: peer<SettleRequest, Refusal & { readonly settlement?: Settlement }, AdminHost>({
+    needs: 'secret',
+    shape: fields({ conflict: optional(text), loadsFiles: optional(flag) }),
+    audit: ({ conflict }, { refusal }) =>
+      conflict === undefined ? null : { action: 'settle', target: conflict, allowed: refusal === '' },
+    handle: async ({ replication }, request) =>
+      replication()
+        ?.settle(request)
+        .then(
+          (settlement) => ({ refusal: '', settlement }),
+          (error: unknown) => ({ refusal: messageOf(error) }),
+        ) ?? { refusal: 'this server does not serve the ports of a redis.conf, or is still starting' },
   }),
   survivor: peer({ needs: 'secret', shape: none, handle: ({ survivor }: AdminHost) => survivor() }),
   verify: peer({

@@ -31,8 +31,9 @@ import { assert } from '../../base/assert.ts';
 import { startsHello } from '../../replication/net/handshake.ts';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { Divert } from '../listeners/socket-stream.ts';
-import { memberViewOf, type Announcing, type MemberView, type ServerAt } from '../members/announcing.ts';
-import { REMOVED } from '../members/membership-check.ts';
+import type { Announcing, ServerAt } from '../members/announcing.ts';
+import { historyOf, localOf, type LocalParts } from '../members/joiner/local.ts';
+import type { Local } from '../members/joiner/standing.ts';
 import type { Replication } from '../protocols/redis/replication.ts';
 import { Directory } from '../peers/directory.ts';
 import { Listeners } from '../ports/listeners.ts';
@@ -272,6 +273,7 @@ export class Server implements OpenServer {
     this.#transport = transport;
     this.#open = openEngine(setup, parts, transport);
     const { replica, machine } = this.#open;
+    machine.changedIndex = this.#open.store.position.index;
     const progress = new ProgressMarker(parts.dataDirectory, nodeClock);
     replica.onProgress = () => progress.mark();
     if (tls) replica.fitness.acceptsClients = () => nodeClock.wallMs() < (tls.expiresAtMs ?? Infinity);
@@ -343,6 +345,7 @@ export class Server implements OpenServer {
       replication: () => this.#replication,
       redisSurvey: () => this.#listeners.redisSurvey,
       survivor: () => describeRunningSurvivor(this.#open, replica.node, parts.attempt),
+      history: () => this.history(),
       integrity: this.#integrity,
       status: () => this.status(),
     });
@@ -602,8 +605,7 @@ export class Server implements OpenServer {
   }
 
   get version(): number {
-    const { version, redis } = this.#open.machine;
-    return version + redis.libraries.changeCount;
+    return this.#open.machine.writeCount;
   }
 
   async configureRedis(settings: RedisSettings): Promise<void> {
@@ -630,9 +632,25 @@ export class Server implements OpenServer {
     await this.#listeners.addRedis(settings, { snapshots, adopt });
   }
 
-  view(): MemberView {
-    const state = this.#isSuperseded ? 'superseded' : this.#waiting === REMOVED ? 'removed' : 'current';
-    return memberViewOf({ ...this.#parts, directory: this.#directory }, this.clusterId, state);
+  get #raft(): LocalParts {
+    const open = this.#open;
+    assert('addressBook' in open, 'only a Raft server has a joiner');
+    const { replica, identity, verdicts, addressBook } = open;
+    return { replica, identity, verdicts, addressBook, transport: this.#transport };
+  }
+
+  local(): Local {
+    const local = localOf(this.#raft, this.#open.machine);
+    return this.#isSuperseded ? { ...local, doubt: 'superseded' } : local;
+  }
+
+  history(): ReturnType<Announcing['history']> {
+    const { replica } = this.#open;
+    return isRaft(replica) ? historyOf(replica) : {};
+  }
+
+  candidates(): ServerAt[] {
+    return this.#directory.candidates.filter(({ id }) => id !== this.#setup.serverId);
   }
 
   announce(endpoints: ServerEndpoints): void {

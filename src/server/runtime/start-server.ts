@@ -45,7 +45,9 @@ const delegate = (
   configureRedis: (settings) => current().configureRedis(settings),
   redisHost: () => current().redisHost(),
   directLoad: () => current().directLoad(),
-  view: () => current().view(),
+  local: () => current().local(),
+  history: () => current().history(),
+  candidates: () => current().candidates(),
   suggest: (addresses) => current().suggest(addresses),
   memory: current().memory,
   get version() {

@@ -78,6 +78,9 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** Set by the server while a `BulkLoad` is incomplete or can still be discarded. It is not replicated. */
   isLoading = false;
 
+  /** No entry after this one has raised `writeCount`. Infinity after `load`, unless the server knows better. It is not replicated. */
+  changedIndex = Infinity;
+
   /** Set only by a `RequestGuard`. */
   gate: OperationGate | null = null;
   timer: OperationTimer | null = null;
@@ -157,14 +160,20 @@ export class KvStateMachine implements StateMachine<Reply> {
       this.#parts.txn.renewBudgets();
       this.#parts.redisExecutor.beginEntry(index);
     }
-    const { version } = this;
+    const { version, writeCount } = this;
     if (this.#parts.removal.flushAtMs <= stampMs) this.#parts.removal.flush(stampMs);
     const command = decodeCommand(bytes, this.#release);
     this.timer?.begin();
     const reply: Reply = command === null ? { status: 'malformed' } : this.#execute(command, stampMs);
+    if (this.writeCount !== writeCount) this.changedIndex = index;
     if (this.version !== version) this.onChange();
     this.#parts.redis.observer?.applied();
     return reply;
+  }
+
+  /** The version of the last change of a key, plus the number of changes of function libraries. */
+  get writeCount(): number {
+    return this.version + this.#parts.redis.libraries.changeCount;
   }
 
   /** Sets or removes the only observer. */
@@ -533,6 +542,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#parts.storage.isOn = supports(header.release, 'valueFiles');
     this.#parts.storage.retainsHeads = supports(header.release, 'unreadValues');
     this.#stampMs = 0;
+    this.changedIndex = Infinity;
     this.#parts.hash.restore(header.sums);
     this.#parts.leases.load(header.lastLease);
     this.#parts.clock.load();

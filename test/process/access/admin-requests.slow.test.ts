@@ -165,6 +165,8 @@ const examples: Record<PeerRequestName, object> = {
   remove: { server: 99 },
   join: { server: 99 },
   'redis-settings': {},
+  standing: {},
+  settle: { conflict: 'another', loadsFiles: false },
   survivor: {},
   verify: { restart: false },
   recover: { clusterId: 'another' },

@@ -1,8 +1,8 @@
-/** A connection to the Redis port of another server, with the credentials and the TLS of a Redis replica. */
+/** The connections to other servers, with the credentials and the TLS of a Redis replica. */
 import type { ConnectionOptions } from 'node:tls';
 import { ReplyError } from '../../../api/collections/commands.ts';
 import { decodeUtf8, encodeUtf8 } from '../../../base/byte-strings.ts';
-import { silentLogger } from '../../../base/logger.ts';
+import { silentLogger, type Logger } from '../../../base/logger.ts';
 import { withoutMapping } from '../../../base/loopback.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
@@ -13,7 +13,11 @@ import type { Endpoint } from '../../../server/protocols/redis/cluster-view.ts';
 import { CONTACT_OPTION } from '../../../server/protocols/redis/replication.ts';
 import { failureOf, outgoingTlsFiles, outgoingTlsOptions, type Failure } from '../outgoing.ts';
 import type { Translation } from '../translate.ts';
-import type { Exchanges } from './messages.ts';
+import type { Contact, ReplicaNetwork } from '../../../server/members/replicaof/local-member.ts';
+import type { Exchanges } from '../../../server/members/replicaof/messages.ts';
+import type { ClusterConfig } from '../../../server/config/config.ts';
+import { askPeerWith } from '../../../server/peers/ask-peer.ts';
+import { openClusterKeys, openSecret } from '../../../server/security/cluster-secret.ts';
 import { usesTls } from './own-address.ts';
 
 /** A request can make the other server connect back, which has the shorter limit. */
@@ -74,46 +78,33 @@ const isAbsent = ({ kind, message }: Failure): boolean =>
     ? /^(LOADING|ERR it is restarting)/.test(message)
     : ['unreachable', 'reset', 'closed'].includes(kind);
 
-export class Contact {
-  readonly #socket: RedisSocket;
-  readonly #credentials: Credentials;
-  #login: Promise<void> | undefined;
-
-  constructor(target: Endpoint, credentials: Credentials) {
-    this.#credentials = credentials;
-    this.#socket = socketTo(target, credentials, TIMEOUT_MS);
-  }
-
-  /** The address at which the other server can probably reach this one. */
-  get localHost(): string {
-    return withoutMapping(this.#socket.localHost);
-  }
-
-  /** Rejects with `UNREACHABLE`, and a message that calls the other server "it". The error is `retryable` if that is not running. */
-  async ask<Name extends keyof Exchanges>(
-    ask: Name,
-    request: Exchanges[Name][0],
-  ): Promise<Exchanges[Name][1]> {
-    try {
-      await (this.#login ??= this.#socket.logIn(null));
-      const command = ['REPLCONF', CONTACT_OPTION, encodeUtf8(JSON.stringify({ ask, ...request }))];
-      const [reply] = await this.#socket.ask([command]);
-      if (reply instanceof ReplyError) throw reply;
-      return JSON.parse(decodeUtf8(reply as string)) as Exchanges[Name][1];
-    } catch (error) {
-      const failure = failureOf(error);
-      const retryable = isAbsent(failure);
-      throw new KvraftError('UNREACHABLE', explain(failure, this.#credentials), { cause: error, retryable });
-    }
-  }
-
-  [Symbol.dispose](): void {
-    this.#socket.close();
-  }
+export async function connect(target: Endpoint, credentials: Credentials): Promise<Contact> {
+  const socket = socketTo(target, credentials, TIMEOUT_MS);
+  const fail = (error: unknown): never => {
+    socket.close();
+    const failure = failureOf(error);
+    throw new KvraftError('UNREACHABLE', explain(failure, credentials), {
+      cause: error,
+      retryable: isAbsent(failure),
+    });
+  };
+  const exchange = async <Name extends keyof Exchanges>(ask: Name, request: Exchanges[Name][0]) => {
+    const [reply] = await socket.ask([
+      ['REPLCONF', CONTACT_OPTION, encodeUtf8(JSON.stringify({ ask, ...request }))],
+    ]);
+    if (reply instanceof ReplyError) throw reply;
+    return JSON.parse(decodeUtf8(reply as string)) as Exchanges[Name][1];
+  };
+  await socket.logIn(null).catch(fail);
+  return {
+    localHost: withoutMapping(socket.localHost),
+    ask: (name, request) => exchange(name, request).catch(fail),
+    [Symbol.dispose]: () => socket.close(),
+  };
 }
 
 /** Returns the reason why a Redis port gives no reply at all, or null. */
-export async function whyUnreachable(target: Endpoint, credentials: Credentials): Promise<string | null> {
+async function whyUnreachable(target: Endpoint, credentials: Credentials): Promise<string | null> {
   const socket = socketTo(target, credentials, REACH_MS_MAX);
   return socket
     .ask([['PING']])
@@ -122,4 +113,25 @@ export async function whyUnreachable(target: Endpoint, credentials: Credentials)
       (error: unknown) => failureOf(error).message,
     )
     .finally(() => socket.close());
+}
+
+export async function networkOf(
+  config: ClusterConfig,
+  credentials: Credentials,
+  logger: Logger,
+): Promise<ReplicaNetwork> {
+  const keys = await openClusterKeys(config, logger);
+  const askPeer: ReplicaNetwork['askPeer'] = (address, request, text) => {
+    const secret =
+      text === undefined
+        ? keys.secret
+        : openSecret({ file: null, text, source: 'the invitation', isRequired: true });
+    return askPeerWith({ ...keys, secret })(address, request);
+  };
+  return {
+    connect: (target) => connect(target, credentials),
+    whyUnreachable: (target) => whyUnreachable(target, credentials),
+    askPeer,
+    askSelf: (request) => askPeer({ host: 'localhost', port: config.servers[0]?.logPort ?? 0 }, request),
+  };
 }

@@ -22,6 +22,24 @@ export interface SettingsReport {
   readonly digests: Readonly<Record<string, string>>;
 }
 
+export interface SettleRequest {
+  /** The conflict that the operator has seen and wants to settle. Without it, nothing changes. */
+  readonly conflict?: string | undefined;
+  /** Replace the data of the cluster with Redis's files, instead of giving those up. */
+  readonly loadsFiles?: boolean | undefined;
+}
+
+export interface Settlement {
+  readonly conflict: string;
+  /** Empty if there is no conflict. */
+  readonly cause: string;
+  readonly remedy: string;
+  /** What the server would give up, or null if that would not help. */
+  readonly gives: 'data' | 'files' | 'invitation' | null;
+  readonly canLoadFiles: boolean;
+  readonly changedFiles: readonly string[];
+}
+
 /** The getters can change at any time. */
 export interface Replication {
   /** The server of `replicaof`, until this one has joined its cluster. */
@@ -43,6 +61,8 @@ export interface Replication {
   noteRefusal(reason: string): void;
   /** Reports that a server has tried the peer protocol, although this one has no other members. */
   noteStranger(host: string): void;
+  /** Rejects with a `KvraftError` if the conflict is no longer the one in the request. */
+  settle(request: SettleRequest): Promise<Settlement>;
   /** Answers the request of another server. Rejects with a `KvraftError`. */
   answer(request: string, contact: Contact): Promise<string>;
 }

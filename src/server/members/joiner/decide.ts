@@ -1,0 +1,206 @@
+/**
+ * Decides how a server comes to belong to a cluster (docs/adr/0086-one-joiner.md).
+ *
+ * A server gives up data by itself only with proof that no acknowledged write goes with it. Time only ever delays a decision, and an
+ * address only ever shows that a volume is lost.
+ */
+import { isSameEndpoints } from '../../../replication/net/server-address.ts';
+import { serverOf } from '../../../replication/raft/types.ts';
+import { isLaterIncarnation } from '../../../replication/replica/members/membership.ts';
+import { holds } from '../../../replication/replica/members/timeline.ts';
+import { hasCluster, type Answer, type Local, type Roster, type Standing } from './standing.ts';
+
+/** What the source of a server's settings allows. */
+export interface Permissions {
+  /** Whether an empty server replaces the member that had its id. */
+  readonly rejoins: boolean;
+  /** Whether a server gives up its data when it has proof that this loses nothing. */
+  readonly rebuilds: boolean;
+  /** Whether it must be a member of another server's cluster. */
+  readonly followsOnly?: boolean;
+  /** Whether it founds a cluster from its own data when the other volumes are lost, and no write can be missing or matter. */
+  readonly recovers?: boolean;
+}
+
+/** Only an operator can settle these. */
+export type Conflict =
+  /** The cluster has removed this server. */
+  | 'removed'
+  /** A recovery or a load has replaced its cluster. */
+  | 'superseded'
+  /** Its cluster has continued from an older copy of the data. */
+  | 'diverged'
+  /** Its source leads to another cluster, which also has data. */
+  | 'other-cluster'
+  | 'changed-files'
+  /** So many voters have returned empty that the rest has no quorum. */
+  | 'lost-majority';
+
+export type Decision =
+  /** It continues in its cluster. A `rival` belongs to another one, although both have been configured as one. */
+  | { readonly step: 'stay'; readonly rival?: Answer | undefined }
+  /** It becomes the only member of a new cluster, with the data that it has. */
+  | { readonly step: 'found' }
+  /** It has no data, and asks for an identity. Without an `inviter`, it uses an earlier invitation. */
+  | { readonly step: 'join'; readonly inviter?: Answer | undefined }
+  /** It gives up its data, to join the cluster of `successor`. If it `keeps` the data, that is moved aside. */
+  | {
+      readonly step: 'rebuild';
+      readonly reason: 'unused' | 'removed' | 'superseded' | 'cache';
+      readonly successor?: Answer | undefined;
+      readonly keeps: boolean;
+    }
+  /** It has no data, and has found no cluster that it is allowed to join. */
+  | { readonly step: 'wait' }
+  /** It keeps its data, but does not serve it. */
+  | { readonly step: 'refuse'; readonly conflict: Conflict; readonly rival?: Answer | undefined };
+
+export type Rebuild = Extract<Decision, { step: 'rebuild' }>;
+
+const refuse = (conflict: Conflict, rival?: Answer): Decision => ({ step: 'refuse', conflict, rival });
+
+const rebuild = (reason: Rebuild['reason'], successor?: Answer): Decision => ({
+  step: 'rebuild',
+  reason,
+  successor,
+  keeps: reason === 'superseded' || reason === 'cache',
+});
+
+export const isEmpty = ({ isUnused, hasPendingEntries }: Local): boolean => isUnused && !hasPendingEntries;
+
+export function decide(own: Local, answers: readonly Answer[], permissions: Permissions): Decision {
+  const current = answers.filter(({ clusterId }) => !answers.some((each) => replaces(each, clusterId)));
+  if (own.stage === 'waiting') return withoutData(own, current, permissions);
+  const fellows = answers.filter(({ clusterId }) => clusterId === own.clusterId);
+  const strangers = current.filter(({ clusterId }) => clusterId !== own.clusterId);
+  return (
+    whenUnused(own, strangers, permissions) ??
+    whenSuperseded(own, answers, permissions) ??
+    whenExcluded(own, fellows, permissions) ??
+    whenVolumesAreLost(own, fellows, answers, permissions) ??
+    besideStrangers(own, strangers, permissions)
+  );
+}
+
+const replaces = (other: Standing, clusterId: string): boolean =>
+  other.clusterId !== clusterId && other.replaces.includes(clusterId);
+
+function withoutData(own: Local, answers: readonly Answer[], { rejoins }: Permissions): Decision {
+  if (own.hasChangedFiles === true) return refuse('changed-files');
+  const clusters = answers.filter((each) => each.isSource && hasCluster(each));
+  // An empty directory can be a volume that is not mounted, so replacing a member takes a permission.
+  const isKnown = clusters.some(({ roster }) => roster?.known.some((id) => serverOf(id) === own.serverId));
+  const inviter = clusters.find(({ hasLeader }) => hasLeader) ?? (rejoins ? clusters[0] : undefined);
+  if ((isKnown && !rejoins) || (inviter === undefined && own.invitedTo === undefined))
+    return { step: 'wait' };
+  return { step: 'join', inviter };
+}
+
+/** A server that has never held a key goes wherever its source leads. */
+function whenUnused(own: Local, strangers: readonly Answer[], { followsOnly }: Permissions): Decision | null {
+  if (!isEmpty(own)) return null;
+  const leads = (other: Answer): boolean =>
+    hasCluster(other) || (other.invitedTo !== undefined && other.invitedTo !== own.clusterId);
+  const successor = strangers.find((each) => (each.isSource && leads(each)) || replaces(each, own.clusterId));
+  const isMisplaced = own.stage === 'alone' && followsOnly === true;
+  return successor !== undefined || isMisplaced ? rebuild('unused', successor) : null;
+}
+
+function whenSuperseded(own: Local, answers: readonly Answer[], { rebuilds }: Permissions): Decision | null {
+  const successors = answers.filter((each) => replaces(each, own.clusterId));
+  if (successors.length === 0) return own.doubt === 'superseded' ? refuse('superseded') : null;
+  const hasAllWrites = ({ discards, timeline }: Answer): boolean =>
+    discards?.includes(own.clusterId) === true ||
+    (timeline !== undefined && holds(timeline, own.lastWrite) === true);
+  const heir = rebuilds ? successors.find(hasAllWrites) : undefined;
+  if (heir !== undefined) return rebuild('superseded', heir);
+  const cache = successors.find(({ isCache }) => isCache === true && own.isCache === true);
+  return cache === undefined ? refuse('superseded', successors[0]) : rebuild('cache', cache);
+}
+
+/** Only a server that hears a leader knows the current members. */
+function whenExcluded(own: Local, fellows: readonly Answer[], { rebuilds }: Permissions): Decision | null {
+  const led = fellows.filter(
+    (each): each is Answer & { roster: Roster } => each.hasLeader === true && each.roster !== undefined,
+  );
+  const diverged = (rival?: Answer): Decision =>
+    isEmpty(own) && rebuilds && rival !== undefined ? rebuild('unused', rival) : refuse('diverged', rival);
+  if (own.doubt === 'diverged') return diverged(led[0]);
+  if (own.hasLeader === true || led.length === 0) return null;
+  const isReplaced = led.some(({ roster }) => roster.known.some((id) => isLaterIncarnation(id, own.member)));
+  if (led.some(({ roster }) => roster.members.includes(own.serverId)) && !(isReplaced && rebuilds))
+    return null;
+  const leader = led.find(({ roster }) => roster.isLeader);
+  if (own.appliedIndex === 0) {
+    const isForgotten =
+      leader !== undefined &&
+      !(leader.roster.areReplicated && leader.roster.entries.some(({ id }) => id === own.serverId));
+    return rebuilds && (isForgotten || isReplaced) ? rebuild('unused', leader) : null;
+  }
+  const contradicts = ({ timeline }: Answer): boolean =>
+    timeline !== undefined && holds(timeline, own.acknowledged) === false;
+  // A server that is behind this one may not know of this one's addition yet.
+  const informed = led.find((each) => each.roster.appliedIndex >= own.appliedIndex && !contradicts(each));
+  if (informed !== undefined) return rebuilds ? rebuild('removed', informed) : refuse('removed');
+  return leader !== undefined && contradicts(leader) ? diverged(leader) : null;
+}
+
+/**
+ * A member's volume is lost if a server of another cluster has its address. A survivor founds a new cluster only if it has heard from the
+ * address of every member, so that all survivors choose the same one.
+ */
+function whenVolumesAreLost(
+  own: Local,
+  fellows: readonly Answer[],
+  answers: readonly Answer[],
+  { recovers }: Permissions,
+): Decision | null {
+  if (recovers !== true || [own, ...fellows].some(({ hasLeader }) => hasLeader)) return null;
+  const others = own.members.filter((id) => id !== own.serverId);
+  const missing = others.filter((id) => !fellows.some(({ serverId }) => serverId === id));
+  const occupants = new Map(missing.map((id) => [id, occupantOf(id, own, answers)]));
+  const hasQuorum = (voters: readonly number[]): boolean =>
+    2 * voters.filter((id) => occupants.get(id) === undefined).length > voters.length;
+  if (own.electorates.every(hasQuorum)) return null;
+  const found = [...occupants.values()].filter((each) => each !== undefined);
+  const isCache = [own, ...found].every((each) => each.isCache === true);
+  const rival = found.find((each) => hasCluster(each) && !each.isUnused);
+  if (rival !== undefined) return isCache ? rebuild('cache', rival) : refuse('other-cluster', rival);
+  // Each of two voters has every acknowledged write, and no third server can have got a vote without both.
+  const hasAllWrites = others.length === 1 && own.electorates.every((voters) => voters.length === 2);
+  const isHarmless = isCache || hasAllWrites || (isEmpty(own) && fellows.length === 0);
+  if (found.length < missing.length || !isHarmless) return refuse('lost-majority');
+  return fellows.every((other) => outranks(own, other)) ? { step: 'found' } : null;
+}
+
+function occupantOf(id: number, own: Local, answers: readonly Answer[]): Answer | undefined {
+  const recorded = own.entries.find((entry) => entry.id === id)?.at ?? null;
+  const isThere = ({ expected, at }: Answer): boolean =>
+    expected === undefined
+      ? recorded !== null && at !== undefined && isSameEndpoints(at, recorded)
+      : expected === id;
+  return answers.find((each) => each.clusterId !== own.clusterId && isThere(each));
+}
+
+/** Orders the survivors by their logs, as an election does. */
+function outranks({ logEnd: own, serverId }: Local, { logEnd, serverId: otherId }: Answer): boolean {
+  if (own === undefined || logEnd === undefined) return false;
+  return (own.term - logEnd.term || own.index - logEnd.index || otherId - serverId) >= 0;
+}
+
+/** A cluster with a quorum keeps serving, whoever else claims its addresses. */
+function besideStrangers(own: Local, strangers: readonly Answer[], { followsOnly }: Permissions): Decision {
+  // An empty server at the address of a member is about to be invited.
+  const rivals = strangers.filter(
+    (each) =>
+      hasCluster(each) &&
+      (each.isSource
+        ? !each.isUnused || each.expected === undefined
+        : each.isVisitor === true && !each.isUnused),
+  );
+  const source = rivals.find(({ isSource }) => isSource);
+  const isStranded = own.hasLeader !== true && source !== undefined;
+  if (isStranded || (own.stage === 'alone' && followsOnly === true)) return refuse('other-cluster', source);
+  if (own.hasChangedFiles === true) return refuse('changed-files');
+  return { step: 'stay', rival: source ?? rivals[0] };
+}

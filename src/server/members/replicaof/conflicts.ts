@@ -1,0 +1,61 @@
+/** How a server describes what only an operator can settle, and what `kvraft settle` would do about it. */
+import { addressText } from '../../../replication/net/tcp-sockets.ts';
+import type { Settlement } from '../../protocols/redis/replication.ts';
+import type { Decision } from '../joiner/decide.ts';
+import type { Local } from '../joiner/standing.ts';
+
+export type Described = Pick<Settlement, 'cause' | 'remedy' | 'gives'>;
+
+const HERE = "in this server's container or directory";
+
+const settledBy = (gives: Described['gives'], cause: string, effect: string): Described => ({
+  cause,
+  remedy: `to ${effect}, run kvraft settle ${HERE}`,
+  gives,
+});
+
+export const textOf = ({ cause, remedy }: Described): string => `${cause}: ${remedy}`;
+
+/** `files` describes how Redis has changed them. Returns null if there is no conflict. */
+export function describeConflict(decision: Decision, own: Local, files: string): Described | null {
+  if (decision.step !== 'refuse' && (decision.step !== 'stay' || decision.rival === undefined)) return null;
+  const { rival } = decision;
+  const other = rival === undefined ? 'its primary' : `the server at ${addressText(rival.address)}`;
+  const giveWay = (cause: string): Described =>
+    settledBy('data', cause, `move this server's data aside and join ${other}`);
+  if (decision.step === 'stay') {
+    const cause = `${other} belongs to another cluster`;
+    if (rival?.isSource === true) return giveWay(cause);
+    return {
+      cause: `${cause}, but expects this server to be a member of it`,
+      remedy: 'correct its replicaof, or run kvraft settle beside the server whose data does not count',
+      // With other members, this server would leave a cluster that keeps serving.
+      gives: own.members.length === 1 ? 'data' : null,
+    };
+  }
+  switch (decision.conflict) {
+    case 'superseded':
+    case 'removed':
+      return giveWay(
+        "another cluster has replaced this server's, and can lack writes that this one has acknowledged",
+      );
+    case 'diverged':
+      return giveWay(
+        "this server's cluster has continued from an older copy, which lacks writes that this server has",
+      );
+    case 'other-cluster':
+      return giveWay(`this server has data of its own, and ${other} belongs to another cluster`);
+    case 'changed-files':
+      return settledBy('files', files, 'choose between them and the cluster');
+    case 'lost-majority':
+      return {
+        cause: 'most voters have lost their data, so this server can lack acknowledged writes',
+        remedy: `start every server that still has its volume, and if that does not help, run kvraft recover ${own.serverId} ${HERE}`,
+        gives: null,
+      };
+  }
+}
+
+/** For an empty server without `replicaof`, which cannot join the cluster that has invited it. */
+export const describeInvitation = (obstacle: string): Described =>
+  settledBy('invitation', obstacle, 'give that cluster up instead');

@@ -1,0 +1,196 @@
+/** A server contacts its primary, and the members that it misses. That is how it finds new addresses, and a server that has returned empty. */
+import { isIP } from 'node:net';
+import { KvraftError, messageOf } from '../../../common/errors.ts';
+import { addressText } from '../../../replication/net/tcp-sockets.ts';
+import type { Endpoint } from '../../protocols/redis/cluster-view.ts';
+import type { ServerAt } from '../announcing.ts';
+import { isEmpty } from '../joiner/decide.ts';
+import { keyOf, type Joiner } from '../joiner/joiner.ts';
+import type { Local } from '../joiner/standing.ts';
+import type { Contact, LocalMember } from './local-member.ts';
+import type { Description, Introduction } from './messages.ts';
+
+/** The old address of a container drops all packets, so another attempt begins after this time. It also paces those that are not urgent. */
+const OVERLAP_MS = 1_000;
+/** While no member is missing, a contact that fails is repeated this seldom, as during a change of `masterauth`. */
+const CONFIRM_EVERY_MS = 10_000;
+/** By then, the cluster has recorded every new address. */
+const SUGGESTED_MS = 10_000;
+
+interface Target extends Endpoint {
+  /** The member that belongs there, if that is known. */
+  readonly expected: number | undefined;
+  readonly isPrimary: boolean;
+}
+
+export class Contacts {
+  /** The last response at the `replicaof` address, or why there was none. */
+  primary: Description | string = 'it has only just started';
+  /** Whether a server at the `replicaof` address has confirmed this server's cluster since the start. */
+  isConfirmed = false;
+  /** Members that are at other addresses than this server has recorded. */
+  learned: readonly ServerAt[];
+  /** Receives the settings of the member at the `replicaof` address. */
+  onPrimary: (settings: Description['settings']) => void = () => undefined;
+  readonly #member: LocalMember;
+  readonly #joiner: Joiner;
+  /** When the next attempt at each address is due. */
+  readonly #dueMs = new Map<string, number>();
+  #expected: readonly ServerAt[] = [];
+  #troubledMs: number;
+  #isClaiming = false;
+
+  constructor(member: LocalMember, joiner: Joiner) {
+    this.#member = member;
+    this.#joiner = joiner;
+    this.learned = member.record.addresses ?? [];
+    this.#troubledMs = this.#nowMs;
+  }
+
+  get #nowMs(): number {
+    return this.#member.parts.clock.monotonicMs();
+  }
+
+  /** Returns false if there is nothing to do. */
+  tick(own: Local): boolean {
+    const nowMs = this.#nowMs;
+    const targets = this.#targets(own);
+    if (own.hasLeader !== true) this.#troubledMs = nowMs;
+    if (nowMs - this.#troubledMs > SUGGESTED_MS) this.learned = [];
+    // The peer protocol needs no login, so this works even if the contact does not. It ends with the first handshake, which has the
+    // member's own address: two connections to one server would replace each other.
+    this.#expected = targets.flatMap(({ expected: id, host, port, isPrimary }) =>
+      isPrimary && id !== undefined && own.hasLeader !== true && !own.connected.includes(id)
+        ? { id, host, logPort: port, clients: [] }
+        : [],
+    );
+    this.#suggest();
+    for (const target of targets) {
+      const key = keyOf(target);
+      const dueMs = this.#dueMs.get(key) ?? nowMs;
+      const isUrgent = own.stage === 'waiting' || isMissing(own, target.expected ?? own.serverId);
+      if (nowMs < dueMs && (!isUrgent || dueMs - nowMs <= OVERLAP_MS)) continue;
+      this.#dueMs.set(key, nowMs + OVERLAP_MS);
+      void this.#attempt(target).then((hasFailed) => {
+        if (isUrgent || hasFailed) this.#dueMs.set(key, isUrgent ? 0 : this.#nowMs + CONFIRM_EVERY_MS);
+      });
+    }
+    return targets.length > 0;
+  }
+
+  /** Takes note of a server that has contacted this one, or its primary. */
+  hear(standing: Introduction, ageMs: number, how: 'visitor' | 'relayed'): void {
+    const { at, serverId: id, clusterId, stage } = standing;
+    const address = { host: at.host, port: at.logPort };
+    const own = this.#member.local;
+    if (keyOf(address) === keyOf({ host: this.#member.endpoints.host, port: this.#member.endpoints.logPort }))
+      return;
+    this.#joiner.hear(
+      `${how} ${keyOf(address)}`,
+      { address, isSource: false, isVisitor: how === 'visitor', ...standing },
+      ageMs,
+    );
+    if (clusterId === own.clusterId && stage === 'member' && !own.connected.includes(id))
+      this.#learn([{ id, ...at }]);
+  }
+
+  /** Only a name is certain to belong to a member: its address can be another service's by now. */
+  #targets(own: Local): Target[] {
+    const { primary, record } = this.#member;
+    if (own.stage === 'waiting' || own.stage === 'alone')
+      return primary === null ? [] : [{ expected: undefined, isPrimary: true, ...primary }];
+    const named = own.entries.flatMap(({ id, at }) =>
+      at === null || id === own.serverId || isIP(at.host) !== 0
+        ? []
+        : { host: at.host, port: at.logPort, expected: id, isPrimary: false },
+    );
+    const isPrimary = (each: Endpoint): boolean => primary !== null && keyOf(each) === keyOf(primary);
+    const others = named.filter((each) => !isPrimary(each) && isMissing(own, each.expected));
+    if (primary === null) return others;
+    const met = record.met?.address === addressText(primary) ? record.met.serverId : undefined;
+    const expected = named.find(isPrimary)?.expected ?? met;
+    const isSettled = this.isConfirmed && own.hasChangedFiles !== true && expected !== undefined;
+    return isSettled && (expected === own.serverId || !isMissing(own, expected))
+      ? others
+      : [{ expected, isPrimary: true, ...primary }, ...others];
+  }
+
+  /** Returns whether it has failed. */
+  async #attempt(target: Target): Promise<boolean> {
+    const member = this.#member;
+    const { network, logger } = member.parts;
+    const instance = { step: addressText(target) };
+    try {
+      using contact = await network.connect(target);
+      if (member.isOver) return false;
+      if (target.isPrimary) member.noteHost(contact.localHost);
+      const other = await contact.ask('describe', { from: member.introduction });
+      if (!member.isOver) await this.#act(target, other, contact);
+      logger.succeeded('replicaof', instance);
+      return false;
+    } catch (error) {
+      if (member.isOver) return true;
+      this.#joiner.hear(keyOf(target), null);
+      if (target.isPrimary) this.primary = messageOf(error);
+      // The status reports a member that is down.
+      const isAbsent = error instanceof KvraftError && error.retryable;
+      const { stage, hasLeader } = member.local;
+      if (!target.isPrimary || stage === 'waiting' || (isAbsent && hasLeader))
+        logger.succeeded('replicaof', instance);
+      else logger.failed('replicaof', `replicaof ${instance.step}: ${messageOf(error)}`, instance);
+      return true;
+    }
+  }
+
+  async #act(target: Target, other: Description, contact: Contact): Promise<void> {
+    const member = this.#member;
+    const { host, port, expected, isPrimary } = target;
+    const { standing, visitors = [] } = other;
+    const own = member.local;
+    this.#joiner.hear(keyOf(target), { address: { host, port }, isSource: isPrimary, expected, ...standing });
+    if (isPrimary) this.primary = other;
+    for (const each of visitors) this.hear(each.standing, each.ageMs, 'relayed');
+    if (standing.clusterId === own.clusterId) this.#stay(target, other);
+    this.#joiner.check();
+    const hasData = own.stage !== 'alone' && !(own.isUnused && (own.hasLeader === true || isEmpty(own)));
+    const isOwnAddress = expected !== undefined && standing.clusterId !== own.clusterId;
+    // A server that is already waiting loses nothing, and an unused cluster can be all that it is waiting for.
+    const isInvited = standing.stage === 'waiting' ? own.stage === 'member' : standing.isUnused && hasData;
+    if (member.isOver || !isOwnAddress || !isInvited || standing.replaces.includes(own.clusterId)) return;
+    await contact.ask('claim', { serverId: own.serverId, invitation: member.invitation });
+    if (!this.#isClaiming)
+      member.parts.logger.warn(
+        {},
+        `the server at ${addressText(target)} does not have the data of this cluster: inviting it`,
+      );
+    this.#isClaiming = true;
+  }
+
+  #stay(target: Target, other: Description): void {
+    const member = this.#member;
+    this.#isClaiming = false;
+    this.#learn(other.addresses);
+    if (!target.isPrimary) return;
+    this.isConfirmed = true;
+    member.remember({ met: { address: addressText(target), serverId: other.standing.serverId } });
+    member.hasMetPrimary = other.settings.isPrimary;
+    this.onPrimary(other.settings);
+  }
+
+  #learn(addresses: readonly ServerAt[]): void {
+    const kept = this.learned.filter(({ id }) => !addresses.some((each) => each.id === id));
+    const { serverId } = this.#member.record;
+    this.learned = [...kept, ...addresses].filter(({ id }) => id !== serverId).sort((a, b) => a.id - b.id);
+    this.#troubledMs = this.#nowMs;
+    this.#suggest();
+  }
+
+  #suggest(): void {
+    const { stage } = this.#member.record;
+    if (stage === 'member' || stage === 'joining')
+      this.#member.parts.server.suggest([...this.learned, ...this.#expected]);
+  }
+}
+
+const isMissing = ({ hasLeader, connected, serverId }: Local, id: number): boolean =>
+  hasLeader !== true || (id !== serverId && !connected.includes(id));

@@ -1,0 +1,401 @@
+/** The joiner's source for `redis-server`, whose servers find each other by `replicaof` (docs/adr/0083-replicaof-joins-a-cluster.md). */
+import type { Timer } from '../../../base/clock.ts';
+import { invalid, messageOf } from '../../../common/errors.ts';
+import { addressText } from '../../../replication/net/tcp-sockets.ts';
+import type { Endpoint } from '../../protocols/redis/cluster-view.ts';
+import { LOADING_CLUSTER, type Settlement, type SettleRequest } from '../../protocols/redis/replication.ts';
+import type { ServerAt } from '../announcing.ts';
+import { askToJoin } from '../joiner/admission.ts';
+import type { Decision, Permissions, Rebuild } from '../joiner/decide.ts';
+import { Joiner, keyOf, type Source } from '../joiner/joiner.ts';
+import type { Answer, Holdings, Local } from '../joiner/standing.ts';
+import { Answers } from './answers.ts';
+import { ChangedFiles } from './changed-files.ts';
+import { describeConflict, describeInvitation, textOf, type Described } from './conflicts.ts';
+import { Contacts } from './contacts.ts';
+import { LocalMember, type MemberParts } from './local-member.ts';
+import { prepareToJoin } from './member-record.ts';
+import type { Invitation } from './messages.ts';
+import { delayMs, missingReplicas } from './replica-wait.ts';
+
+const TICK_MS = { settled: 500, searching: 200, joining: 50 } as const;
+/** After this long without a majority, the log says what to do. */
+const OUTAGE_MS = 10_000;
+
+const NO_REPLICAS =
+  'NOREPLICAS This server has no data, and waits for the replicas of min-replicas-to-write.';
+
+const endpointOf = ({ host, logPort: port }: Pick<ServerAt, 'host' | 'logPort'>): Endpoint => ({
+  host,
+  port,
+});
+
+export class ReplicaSource implements Source {
+  readonly permissions: Permissions;
+  readonly member: LocalMember;
+  readonly contacts: Contacts;
+  readonly answers: Answers;
+  /** Whether data commands wait. Once it is false, it stays so. */
+  isDelaying = true;
+  /** Called when `isDelaying` has become false, and when the server has received the state of its cluster. */
+  onChange: () => void = () => undefined;
+  readonly #parts: MemberParts;
+  readonly #joiner: Joiner;
+  readonly #files: ChangedFiles;
+  #decision: Decision = { step: 'stay' };
+  #conflict: Described | null = null;
+  #refusal = '';
+  /** Why the last attempt to join has failed. */
+  #obstacle = '';
+  #timer: Timer | null = null;
+  #startedMs = Infinity;
+  /** The last time at which the server knew a leader, or Infinity once an outage has been logged. */
+  #ledMs = 0;
+  #isEnlisting = false;
+  #isRecovering = false;
+
+  constructor(parts: MemberParts) {
+    this.#parts = parts;
+    this.permissions = {
+      rejoins: true,
+      rebuilds: true,
+      recovers: true,
+      followsOnly: parts.config.primary !== null,
+    };
+    const member = (this.member = new LocalMember(parts));
+    const joiner = (this.#joiner = new Joiner(parts.clock, parts.network.askPeer, this));
+    const contacts = (this.contacts = new Contacts(member, joiner));
+    this.answers = new Answers({ member, joiner, contacts, whyClosed: () => this.#whyClosed });
+    this.#files = new ChangedFiles(parts.files);
+  }
+
+  /** Call this when the Redis ports are open, and any load is complete. */
+  start(): void {
+    const { clock, config, logger } = this.#parts;
+    this.#startedMs = this.#ledMs = clock.monotonicMs();
+    const own = this.member.local;
+    if (own.stage === 'alone' && own.isUnused && config.wait.msMax > config.wait.msMin)
+      logger.warn(
+        {},
+        `this server has no data, and is configured for replication: data commands wait until a replica connects, for at most ${config.wait.msMax / 1_000} s`,
+      );
+    this.#joiner.hurry();
+    this.#tick();
+  }
+
+  stop(): void {
+    this.member.isOver = true;
+    this.#joiner.stop();
+    this.#timer?.cancel();
+  }
+
+  /** The error for every command that uses data, with its code, or an empty string. */
+  get refusal(): string {
+    return this.member.isOver && this.#decision.step === 'rebuild' ? LOADING_CLUSTER : this.#refusal;
+  }
+
+  /** Whether the server keeps data that it does not serve. */
+  get isRefusing(): boolean {
+    return this.#decision.step === 'refuse';
+  }
+
+  /** Describes what `kvraft settle` would do. If the request names that conflict, it also begins to do it. */
+  async settle({ conflict: confirmed, loadsFiles }: SettleRequest): Promise<Settlement> {
+    const { member } = this;
+    const { files, config, volume, logger } = this.#parts;
+    this.#joiner.check();
+    const { cause = '', remedy = '', gives = null } = member.isOver ? {} : (this.#conflict ?? {});
+    const { rival } = 'rival' in this.#decision ? this.#decision : {};
+    const canLoadFiles = gives === 'files' && config.primary === null && member.record.stage === 'member';
+    const conflict = [gives, member.local.clusterId, rival?.clusterId].join();
+    const changedFiles = this.#files.difference === '' ? [] : files.changed;
+    const settlement = { conflict, cause, remedy, gives, canLoadFiles, changedFiles };
+    if (confirmed === undefined) return settlement;
+    if (confirmed !== conflict || gives === null || (loadsFiles === true && !canLoadFiles))
+      throw invalid('the situation of the server has changed: repeat the command');
+    logger.warn({ gives: loadsFiles === true ? 'cluster' : gives }, 'an operator has settled the conflict');
+    if (loadsFiles === true) member.restart(() => files.choose());
+    else if (gives === 'invitation')
+      member.restart(() => volume.updateMember({ invitation: undefined, follows: undefined }));
+    else {
+      await this.#files.dismiss(gives === 'files');
+      if (gives === 'data')
+        await this.rebuild(
+          { step: 'rebuild', reason: 'superseded', successor: rival, keeps: true },
+          () => true,
+        );
+    }
+    this.#joiner.check();
+    return settlement;
+  }
+
+  local(): Local | null {
+    if (this.member.isOver || this.#isRecovering || this.#startedMs === Infinity) return null;
+    const own = this.member.local;
+    const { difference } = this.#files;
+    // A placeholder serves nothing anyway, and compares its files before it joins.
+    const hasChangedFiles = own.stage === 'waiting' ? (difference ?? '') !== '' : difference !== '';
+    return { hasChangedFiles, ...own };
+  }
+
+  addresses(own: Local): readonly Endpoint[] {
+    const isSettled =
+      own.stage === 'alone' || own.stage === 'waiting' || (own.hasLeader === true && own.doubt === null);
+    if (isSettled) return [];
+    const { primary } = this.member;
+    return [...this.#parts.server.candidates(), ...this.contacts.learned]
+      .map(endpointOf)
+      .concat(primary ?? []);
+  }
+
+  /** An address in the record can be another cluster's by now. */
+  isSource(): boolean {
+    return false;
+  }
+
+  report(decision: Decision, own: Local): void {
+    const { config, clock, logger } = this.#parts;
+    this.#decision = decision;
+    const isInvited = own.stage === 'waiting' && config.primary === null && this.#obstacle !== '';
+    this.#conflict =
+      describeConflict(decision, own, this.#filesText) ??
+      (isInvited ? describeInvitation(this.#obstacle) : null);
+    const conflict = this.#conflict === null ? '' : textOf(this.#conflict);
+    if (conflict === '' || isInvited) logger.succeeded('conflict');
+    else logger.failed('conflict', conflict);
+    const missing = missingReplicas(own, config.wait, this.answers.applicants);
+    const reason =
+      own.stage === 'waiting' ? conflict || this.#whyWaiting : missing && `this server ${missing}`;
+    if (reason === '' || decision.step === 'refuse') logger.succeeded('replicaof');
+    else logger.failed('replicaof', reason);
+    this.#refusal = this.#refusalFor(own, decision.step === 'refuse' ? conflict : reason).replace(
+      /\s+/g,
+      ' ',
+    );
+    const uptimeMs = clock.monotonicMs() - this.#startedMs;
+    const isRestarting = decision.step === 'rebuild' || decision.step === 'found';
+    if (!this.isDelaying || isRestarting || delayMs(own, config.wait, uptimeMs, this.answers.applicants) > 0)
+      return;
+    this.isDelaying = false;
+    this.onChange();
+  }
+
+  onOutcome(error: unknown): void {
+    const { logger } = this.#parts;
+    if (this.member.record.stage === 'waiting') this.#obstacle = error === null ? '' : messageOf(error);
+    else if (error === null) logger.succeeded('replicaof', { step: 'membership' });
+    else logger.failed('replicaof', messageOf(error), { step: 'membership' });
+  }
+
+  async join(inviter: Answer | undefined): Promise<void> {
+    const { member } = this;
+    const reasons: string[] = [];
+    const note = (what: string) => (error: unknown) =>
+      void reasons.push(`cannot join ${what}: ${messageOf(error)}`);
+    const fresh =
+      inviter && (await this.#askForInvitation(inviter).catch(note(addressText(inviter.address))));
+    const invitation = fresh ?? member.record.invitation;
+    if (invitation !== undefined && !member.isOver)
+      await this.#useInvitation(invitation).catch(note('its cluster'));
+    if (reasons.length > 0) throw invalid(reasons.join('; '));
+  }
+
+  async rebuild(
+    { reason, successor, keeps }: Rebuild,
+    isStillSafe: (holdings: Holdings) => boolean,
+  ): Promise<void> {
+    const { member } = this;
+    const { server, volume, logger } = this.#parts;
+    const { clusterId, doubt } = member.local;
+    // Only the clusters of one lineage have the same secret.
+    const isRelated =
+      successor === undefined
+        ? doubt !== null
+        : successor.clusterId === clusterId || successor.replaces.includes(clusterId);
+    const { clusterId: target = clusterId, replaces = [] } = successor ?? {};
+    const invitation = isRelated ? { ...member.invitation, clusterId: target, replaces } : this.answers.claim;
+    const fields = { invitation, follows: successor?.address };
+    logger.warn(
+      { clusterId: target },
+      `${REASONS[reason]}: joining ${successor === undefined ? 'its primary' : addressText(successor.address)}`,
+    );
+    member.restart(() => {
+      const holdings = server.local();
+      if (!isStillSafe(holdings)) return;
+      volume.updateMember({
+        stage: keeps && (!holdings.isUnused || holdings.hasPendingEntries) ? 'leaving' : 'waiting',
+        ...fields,
+      });
+    });
+  }
+
+  async found(): Promise<void> {
+    const { server, config, logger } = this.#parts;
+    this.#isRecovering = true;
+    await server.recover().finally(() => (this.#isRecovering = false));
+    const message =
+      'most voters have lost their data, so this server has become the only voter of a new cluster';
+    if (config.isCache) logger.failed('lost-writes', `${message}; the cache can lack its last writes`);
+    else logger.warn({}, message);
+  }
+
+  get #filesText(): string {
+    const { changed } = this.#parts.files;
+    const { difference } = this.#files;
+    const cause = `the Redis files of this server (${changed.join(', ')}) can have writes that the cluster lacks`;
+    return difference === null ? cause : `${cause}, because ${difference}`;
+  }
+
+  get #whyWaiting(): string {
+    const { primary: target } = this.member;
+    const { primary } = this.contacts;
+    if (this.#decision.step === 'join' && this.#obstacle !== '') return this.#obstacle;
+    if (target === null || this.#decision.step === 'join') return '';
+    const noCluster =
+      'it has not joined a cluster itself: if this lasts, check that one server has no replicaof';
+    return `cannot join ${addressText(target)}: ${typeof primary === 'string' ? primary : noCluster}`;
+  }
+
+  get #whyClosed(): string {
+    const { config } = this.#parts;
+    const own = this.member.local;
+    if (this.#decision.step !== 'stay') return 'it does not serve its data: run kvraft status there';
+    const missing = missingReplicas(own, config.wait, this.answers.applicants);
+    if (missing !== '') return `it ${missing}`;
+    return this.isDelaying && own.stage === 'alone' ? 'it has only just started' : '';
+  }
+
+  #refusalFor(own: Local, reason: string): string {
+    if (own.stage === 'joining' && reason === '') return LOADING_CLUSTER;
+    if (own.stage === 'waiting')
+      return `MASTERDOWN This server has not joined its cluster: ${reason || 'it is asking to'}`;
+    if (reason !== '') return `MASTERDOWN ${sentence(reason)}`;
+    return own.isUnused && own.connected.length < this.#parts.config.replicasMin ? NO_REPLICAS : '';
+  }
+
+  #tick(): void {
+    const { clock, config } = this.#parts;
+    const own = this.local();
+    const isSearching = own !== null && this.contacts.tick(own);
+    if (own !== null) this.#maintain(own);
+    this.#joiner.check();
+    if (this.member.isOver) return;
+    const isBusy = isSearching || this.#refusal !== '' || (this.isDelaying && own?.stage !== 'member');
+    const tickMs =
+      own?.stage === 'joining' || (this.isDelaying && !isBusy)
+        ? TICK_MS.joining
+        : isBusy
+          ? TICK_MS.searching
+          : TICK_MS.settled;
+    const leftMs = config.wait.msMin - (clock.monotonicMs() - this.#startedMs);
+    this.#timer = clock.setTimer(leftMs > 0 ? Math.min(leftMs, tickMs) : tickMs, () => this.#tick());
+  }
+
+  #maintain(own: Local): void {
+    const { member } = this;
+    const { logger } = this.#parts;
+    const { primary } = this.contacts;
+    if (own.hasChangedFiles === true && typeof primary !== 'string')
+      if (own.stage === 'waiting' || primary.standing.clusterId === own.clusterId)
+        this.#files.compareWith(primary.loaded).catch((error: unknown) => this.onOutcome(error));
+    if (own.stage === 'joining') this.#completeJoin(own);
+    if (own.stage !== 'member') return;
+    // A load or a recovery has replaced the cluster.
+    if (own.clusterId !== '' && own.clusterId !== member.record.clusterId)
+      member.remember({ clusterId: own.clusterId, replaces: own.replaces, discards: own.discards });
+    this.#reportOutage(own);
+    if (own.hasLeader !== true || this.#isEnlisting) return;
+    // An attempt can take seconds, which must not delay a claim. The next tick repeats one that has failed.
+    this.#isEnlisting = true;
+    void member
+      .enlist()
+      .catch((error: unknown) => logger.debug({}, `cannot update this server's entry: ${messageOf(error)}`))
+      .finally(() => (this.#isEnlisting = false));
+  }
+
+  #completeJoin({ entries, serverId }: Local): void {
+    // The leader records the address after the admission, so the state has all that precedes it.
+    if (!entries.some(({ id, at }) => id === serverId && at !== null)) return;
+    const done = { joins: undefined, addresses: undefined, invitation: undefined, follows: undefined };
+    this.member.remember({ stage: 'member', ...done });
+    if (this.member.record.stage !== 'member') return;
+    this.#parts.logger.info({}, `this server has the data of its cluster, and is server ${serverId}`);
+    this.onChange();
+  }
+
+  /** Scaling down to one server is routine with Redis, so its operator does not expect this. */
+  #reportOutage({ hasLeader, electorates: [voters = []], connected, serverId }: Local): void {
+    const { clock, logger } = this.#parts;
+    if (hasLeader === true) this.#ledMs = clock.monotonicMs();
+    const missing = voters.filter((id) => id !== serverId && !connected.includes(id));
+    if (
+      clock.monotonicMs() - this.#ledMs <= OUTAGE_MS ||
+      2 * missing.length < voters.length ||
+      this.isRefusing
+    )
+      return;
+    this.#ledMs = Infinity;
+    logger.error(
+      { missing },
+      `the cluster cannot serve without a majority of its voters: start the missing ones, or if they are gone for good, run kvraft recover ${serverId} in this server's container or directory`,
+    );
+  }
+
+  async #askForInvitation({ address, serverId }: Answer): Promise<Invitation | undefined> {
+    const { member } = this;
+    const { network, config } = this.#parts;
+    const { primary } = this.contacts;
+    if (typeof primary === 'string') return undefined;
+    if (config.needsPassword && primary.isOpen)
+      throw invalid(
+        "it has no password, and its users would replace this server's: give both the same requirepass",
+      );
+    await this.#files.compareWith(primary.loaded);
+    using contact = await network.connect(address);
+    if (this.#files.difference !== '')
+      return void (await contact.ask('refuse', { host: member.endpoints.host, reason: this.#filesText }));
+    const invitation = await contact.ask('join', { endpoints: member.endpoints });
+    if (config.primary !== null) member.remember({ met: { address: addressText(address), serverId } });
+    return invitation;
+  }
+
+  async #useInvitation(invitation: Invitation): Promise<void> {
+    const { member } = this;
+    const { network, volume, config, logger } = this.#parts;
+    if (this.#files.difference === null) await this.#files.compareWith(invitation.loaded);
+    if (this.#files.difference !== '') return;
+    // The members can have moved since the invitation.
+    const moved = this.#joiner
+      .answers(member.local)
+      .flatMap(({ answer }) => (answer.clusterId === invitation.clusterId ? answer.address : []));
+    const all = [
+      ...invitation.addresses.map(endpointOf),
+      ...moved,
+      ...(member.record.follows ? [member.record.follows] : []),
+    ];
+    const admission = await askToJoin({
+      addresses: [...new Map(all.map((each) => [keyOf(each), each])).values()],
+      ask: (address, request) => network.askPeer(address, request, invitation.secret),
+      serverId: null,
+      entry: (server) => member.entryAs(server, true),
+      isOwnHost: () => true,
+      replaced: invitation.replaces,
+    });
+    if (admission === null || member.isOver) return;
+    logger.info(
+      { clusterId: admission.joins.clusterId },
+      `joining the cluster as server ${admission.serverId}`,
+    );
+    member.remember({ invitation, settings: config.settings.digests });
+    member.restart(() => prepareToJoin(volume, invitation, admission));
+  }
+}
+
+const REASONS: Readonly<Record<Rebuild['reason'], string>> = {
+  unused: 'this server has no data, and belongs to another cluster',
+  removed: 'this server has been removed, and its cluster has all of its writes',
+  superseded: "another cluster has replaced this server's",
+  cache: "another cluster has replaced this server's cache",
+};
+
+const sentence = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
