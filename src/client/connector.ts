@@ -137,6 +137,9 @@ export class Connector implements LinkHandler {
       this.link = null;
       this.#options.emit('disconnect', error);
     }
+    // A server without a leader, such as a removed one, can still accept credentials that the cluster has revoked.
+    if (this.link !== null && this.link.leaderlessTicks > 0 && isRejection(error))
+      return this.link.close(error);
     if (this.link !== null) return this.seekLeader();
     this.#rejection = isRejection(error) ? error : null;
     if (this.#rejection !== null || this.#allRefuse()) this.#options.onRefused();
