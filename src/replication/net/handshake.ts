@@ -1,5 +1,11 @@
 import { serverOf } from '../raft/types.ts';
-import { channels, type Channel, type PeerIdentity, type TransportHandler } from './transport.ts';
+import {
+  channels,
+  type Channel,
+  type PeerHistory,
+  type PeerIdentity,
+  type TransportHandler,
+} from './transport.ts';
 import { PeerFields } from './peer-fields.ts';
 import { RELEASE_1, supports } from '../../common/releases.ts';
 import { FRAME_HEADER_BYTES, packFrame } from '../../common/frame.ts';
@@ -26,6 +32,8 @@ const VERSION_CHARS_MAX = 40;
 /** The maximum lengths of a host name and of a `<protocol>:<port>` string. */
 const HOST_CHARS_MAX = 255;
 const PORT_CHARS_MAX = 40;
+/** This many terms of a history always fit into a frame of the handshake. */
+const HISTORY_TERMS_MAX = 128;
 /**
  * The draft number travels in the high bits of an identity's release field. Version 0.2.0 rejects an identity with an
  * additional field, but treats any large release number as a newer release.
@@ -73,6 +81,8 @@ export type HelloResponse =
       readonly kind: 'process';
       readonly process: PeerProcess;
       readonly isClone: boolean;
+      /** Absent unless both builds compare histories. */
+      readonly history?: PeerHistory | null;
       readonly version: SpokenVersion;
     }
   | { readonly kind: 'cloned'; readonly reason: string; readonly version: SpokenVersion }
@@ -162,8 +172,40 @@ export function encodeChallenge(key: string, nonce: Buffer): Buffer {
 export const exchangeProcesses = (a: PeerIdentity, b: PeerIdentity): boolean =>
   supports(Math.min(a.release, b.release), 'processIds') && (a.release !== b.release || a.draft === b.draft);
 
-export function encodeProcess({ id, pid }: PeerProcess, { isClone = false }: PeerIdentity): Buffer {
-  return packFrame([MAGIC, PROTOCOL_VERSION, 'process', id, pid, isClone]);
+/** Omit `history` for a peer that does not compare histories. */
+export function encodeProcess(
+  { id, pid }: PeerProcess,
+  { isClone = false }: PeerIdentity,
+  history?: PeerHistory | null,
+): Buffer {
+  const optional = history === undefined ? [] : [history && historyFields(history)];
+  return packFrame([MAGIC, PROTOCOL_VERSION, 'process', id, pid, isClone, ...optional]);
+}
+
+const historyFields = ({ terms, lastIndex, leads }: PeerHistory): unknown[] => [
+  terms.slice(-HISTORY_TERMS_MAX).flat(),
+  lastIndex,
+  leads,
+];
+
+function parseHistory(list: readonly unknown[]): PeerHistory {
+  const f = new PeerFields(list, 'history');
+  const numbers = new PeerFields(f.list(), 'terms');
+  const terms: [number, number][] = [];
+  while (numbers.hasMore) terms.push([numbers.uint(), numbers.uint()]);
+  const history = { terms, lastIndex: f.uint(), leads: f.members() };
+  f.end();
+  return history;
+}
+
+function parseProcess(f: PeerFields, version: SpokenVersion): HelloResponse {
+  const answer = {
+    kind: 'process',
+    process: { id: f.hex(16), pid: f.uint() },
+    isClone: f.bool(),
+    version,
+  } as const;
+  return f.hasMore ? { ...answer, history: f.optional(() => parseHistory(f.list())) } : answer;
 }
 
 /** `version` is the version of the hello being answered. */
@@ -207,8 +249,7 @@ export function decodeAnswer(payload: Buffer): HelloResponse {
     answer = { kind, reason: printable(fields.text(netLimits.reasonCharsMax)), version };
   } else if (!isSpoken(version)) return { kind: 'other-version', version };
   else if (kind === 'welcome') answer = { kind, identity: parseIdentity(fields, version), version };
-  else if (kind === 'process')
-    answer = { kind, process: { id: fields.hex(16), pid: fields.uint() }, isClone: fields.bool(), version };
+  else if (kind === 'process') answer = parseProcess(fields, version);
   else if (kind === 'cloned')
     answer = { kind, reason: printable(fields.text(netLimits.reasonCharsMax)), version };
   else if (kind === 'challenge') {

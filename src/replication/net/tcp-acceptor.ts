@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import { KvraftError, decoded, protocolError } from '../../common/errors.ts';
 import { NO_MEMBER, serverOf, type MemberId } from '../raft/types.ts';
 import { startsTls } from '../../common/tls/tls-mode.ts';
-import { frameBytesMax, isOtherCluster, type Channel } from './transport.ts';
+import { frameBytesMax, isOtherCluster, type Channel, type PeerHistory } from './transport.ts';
 import type { Claimant, CloneCheck, Rejection } from './clone-check.ts';
 import { newNonce, sealsOf, type ClusterSecret } from './cluster-secret.ts';
 import {
@@ -245,7 +245,9 @@ export class Acceptor {
     if (isOtherCluster(hello.identity.clusterId, own.clusterId) || !exchangeProcesses(hello.identity, own))
       return this.#judgePeer(incoming, hello, null);
     incoming.onFrame = (payload) => this.#onProcess(incoming, hello, payload);
-    incoming.socket.send(encodeProcess(context.process, own));
+    const compares = supports(Math.min(hello.identity.release, own.release), 'comparedHistories');
+    const history = compares ? (context.handler.history?.() ?? null) : undefined;
+    incoming.socket.send(encodeProcess(context.process, own, history));
   }
 
   /** Checks for a clone before the handler sees the peer, because the handler adopts the address that a peer announces. */
@@ -254,20 +256,28 @@ export class Acceptor {
     const answer = decoded(() => decodeAnswer(payload));
     if (answer instanceof KvraftError || answer.kind !== 'process')
       return socket.destroy(protocolError('expected the process of the peer'));
-    const { process, isClone } = answer;
+    const { process, isClone, history } = answer;
     incoming.processId = process.id;
     incoming.onFrame = () => socket.destroy(protocolError('unexpected frame during the handshake'));
     const caller = { identity: { ...hello.identity, isClone }, process, address: remote };
     this.#options.cloneCheck.check(caller, (rejection) => {
-      if (!socket.isDestroyed) guard.run(() => this.#judgePeer(incoming, hello, rejection));
+      if (!socket.isDestroyed) guard.run(() => this.#judgePeer(incoming, hello, rejection, history));
     });
   }
 
   /** `rejection` is the result of the earlier checks. */
-  #judgePeer(incoming: IncomingConnection, hello: PeerHello, rejection: Rejection | null): void {
+  #judgePeer(
+    incoming: IncomingConnection,
+    hello: PeerHello,
+    rejection: Rejection | null,
+    history: PeerHistory | null = null,
+  ): void {
     const { handler, knows } = this.#options.context;
     const serverId = serverOf(hello.identity.member);
-    const reason = rejection?.reason ?? refusalOfHello(hello, handler, knows);
+    const reason =
+      rejection?.reason ??
+      (history && handler.compareHistory?.(serverId, history)) ??
+      refusalOfHello(hello, handler, knows);
     if (reason === null) return this.#admitPeer(incoming, hello, serverId);
     const subject = knows(serverId) ? `from server ${serverId}` : 'strangers';
     this.#refuse(incoming, `server ${serverId}`, subject, reason, rejection?.kind);

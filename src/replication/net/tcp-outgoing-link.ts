@@ -45,6 +45,8 @@ interface Calling {
   introduction: Introduction | null;
   /** Null until the peer has named its process, which builds before release 5 never do. */
   process: PeerProcess | null;
+  /** Set if the peer has another history. The handshake continues, so that the peer can compare too. */
+  objection?: string | null | undefined;
   ticks: number;
 }
 
@@ -186,7 +188,10 @@ export class OutgoingLink {
     const { handler, process } = this.#context;
     if (answer.kind === 'process') {
       state.process = answer.process;
-      return socket.send(encodeProcess(process, handler.identity()));
+      const { history } = answer;
+      const own = history === undefined ? undefined : (handler.history?.() ?? null);
+      state.objection = history && handler.compareHistory?.(this.#target.serverId, history);
+      return socket.send(encodeProcess(process, handler.identity(), own));
     }
     if (answer.kind === 'refused' || answer.kind === 'cloned') {
       this.#refuse(socket, `the peer rejected this server: ${answer.reason}`);
@@ -197,7 +202,7 @@ export class OutgoingLink {
     if (answer.kind === 'unfit') return this.#refuse(socket, answer.reason);
     // Only an older build welcomes a clone, and it would close the original's connection at every attempt.
     if (handler.identity().isClone && state.process === null) return this.close();
-    const refusal = refusalOfWelcome(answer.identity, this.#target.serverId, handler);
+    const refusal = state.objection ?? refusalOfWelcome(answer.identity, this.#target.serverId, handler);
     if (refusal !== null) return this.#refuse(socket, refusal);
     this.#establish(state, answer.identity);
   }

@@ -177,6 +177,16 @@ export interface PeerIdentity {
 export const isOtherCluster = (one: string, other: string): boolean =>
   one !== '' && other !== '' && one !== other;
 
+/** What a server knows to be committed. */
+export interface PeerHistory {
+  /** The latest terms, oldest first, each with the index of an entry that has it. All entries up to the next term do too. */
+  readonly terms: readonly (readonly [term: number, firstIndex: number])[];
+  /** The commit index. */
+  readonly lastIndex: number;
+  /** The voters of its configuration if the server is the leader, and otherwise none. */
+  readonly leads: readonly MemberId[];
+}
+
 export interface TransportHandler {
   /** Returns this server's identity. Called for every handshake. */
   identity(): PeerIdentity;
@@ -192,6 +202,10 @@ export interface TransportHandler {
   onDisconnected(serverId: number, refused: boolean): void;
   /** Called when a peer has found that this server runs on a copy of a running server's data directory. */
   onCloned?(reason: string): void;
+  /** Returns this server's history for a handshake, or null if it has none to compare. */
+  history?(): PeerHistory | null;
+  /** Called on both ends before `admit`, with the history of a peer of this cluster. Returns null, or a reason to reject the peer. */
+  compareHistory?(serverId: number, history: PeerHistory): string | null;
 }
 
 /** How often, and for how long, a peer repeats the heartbeat of a blocked server. */

@@ -55,6 +55,8 @@ export interface Tuning extends LogTuning {
   readonly electionTicks: number;
   /** Ticks between heartbeats in an idle cluster, if greater than `heartbeatTicks`. 1 disables the idle mode. */
   readonly restTicks?: number;
+  /** The largest step by which the first election after a restart raises the term: see `Raft.becomeCandidate`. The default is 1. */
+  readonly termStepMax?: number;
 }
 
 /** The timeouts and limits that both engines share. */

@@ -70,6 +70,11 @@ export abstract class CoreState<M = unknown> {
   abstract readonly peers: Iterable<Progress>;
   abstract peer(member: MemberId): Progress | undefined;
 
+  /** The last entry that the leader is allowed to send to its followers. */
+  get sendableIndex(): number {
+    return this.log.lastIndex;
+  }
+
   /** Sends the entries that follow `prevIndex`, together with the commit index. */
   abstract sendAppend(
     to: MemberId,

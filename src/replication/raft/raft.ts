@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts';
-import { isJoint, isVoter, leaveJoint } from './confchange/apply.ts';
+import { isJoint, isVoter, leaveJoint, soleVoter } from './confchange/apply.ts';
 import { decodeConfEntry, encodeConfEntry } from './confchange/encoding.ts';
 import { ConfHistory } from './conf-history.ts';
 import type { RaftConfig } from './config.ts';
@@ -62,12 +62,15 @@ export class Raft extends CoreState<Message> {
   transferee: MemberId = NO_MEMBER;
   transferElapsed = 0;
   readonly askedReads = new AskedReads();
+  /** True from a restart until this member hears from a leader or starts an election. Its disk may be an older copy. */
+  mayBeOutdated: boolean;
 
   constructor({ initial, ...config }: RaftConfig) {
     super(initial);
     this.id = config.id;
     this.config = config;
     this.restTicks = config.restTicks ?? 1;
+    this.mayBeOutdated = this.term > 0;
     this.confs = new ConfHistory(initial.appliedIndex, initial.confState);
     this.tracker = new Tracker(config.id, config);
     for (const entry of [...(initial.stored?.changes ?? []), ...initial.entries]) {
@@ -101,6 +104,14 @@ export class Raft extends CoreState<Message> {
   /** True once this leader has committed an entry of its own term, so that its commit index is current (§8). */
   get commitIsKnown(): boolean {
     return this.log.termAt(this.commitIndex) === this.term;
+  }
+
+  /**
+   * A sole voter sends only committed entries, which costs its clients nothing. Its learners then know that all of their entries are
+   * committed, so they give up none to an older copy of that voter.
+   */
+  override get sendableIndex(): number {
+    return soleVoter(this.conf) === this.id ? this.commitIndex : this.log.lastIndex;
   }
 
   get peers(): Iterable<Progress> {
@@ -191,12 +202,19 @@ export class Raft extends CoreState<Message> {
     this.resetElectionTimer();
   }
 
+  /**
+   * A quorum that returns from older copies of its disks has forgotten the terms since then. If it used one of them again, different
+   * entries would have the same index and term (§5.3). So the first election after a restart skips a random number of terms.
+   */
   becomeCandidate(): void {
-    this.#reset(this.term + 1);
+    const { termStepMax = 1, prng } = this.config;
+    // Every leader appends an entry, so the terms since the last one were failed elections.
+    const failures = this.term - this.log.lastTerm;
+    const skipped = this.mayBeOutdated && termStepMax > 1 ? prng.below(termStepMax) : 0;
+    this.mayBeOutdated = false;
+    this.#reset(this.term + 1 + skipped);
     this.role = 'candidate';
     this.votedFor = this.id;
-    // Every leader appends an entry, so the terms since the last one were failed elections.
-    const failures = this.term - 1 - this.log.lastTerm;
     this.electionTimeout *= Math.min(2 ** failures, BACKOFF_MAX);
   }
 
@@ -264,6 +282,7 @@ export class Raft extends CoreState<Message> {
     const index = this.tracker.committedIndex(this.conf, this.persistedIndex);
     if (index <= this.commitIndex || this.log.termAt(index) !== this.term) return;
     this.commitTo(index);
+    if (soleVoter(this.conf) === this.id) this.appendsDue = true;
     if (this.readOnly.count > 0) this.readOnly.commitKnown(this.commitIndex);
     this.#confCommitted();
   }

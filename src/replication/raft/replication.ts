@@ -20,7 +20,7 @@ const STORED_APPEND_BYTES_MAX = 256 * 1024;
 /** True if some follower lacks entries and is not paused by flow control. */
 export function hasAppends(state: CoreState): boolean {
   for (const peer of state.peers) {
-    if (!peer.paused && peer.nextIndex <= state.log.lastIndex) return true;
+    if (!peer.paused && peer.nextIndex <= state.sendableIndex) return true;
   }
   state.appendsDue = false;
   return false;
@@ -33,9 +33,9 @@ export function sendAppends(state: CoreState): void {
 }
 
 function sendAppendsTo(state: CoreState, peer: Progress): void {
-  const { log, commitIndex, config } = state;
+  const { log, commitIndex, config, sendableIndex } = state;
   let reads = 0;
-  while (!peer.paused && peer.nextIndex <= log.lastIndex) {
+  while (!peer.paused && peer.nextIndex <= sendableIndex) {
     const prevIndex = peer.nextIndex - 1;
     const prevTerm = log.termAt(prevIndex);
     if (prevTerm === undefined) {
@@ -48,7 +48,8 @@ function sendAppendsTo(state: CoreState, peer: Progress): void {
     const isStored = prevIndex < log.evictedIndex;
     if (isStored && ++reads > STORED_APPENDS_MAX) return;
     const bytesMax = isStored ? STORED_APPEND_BYTES_MAX : config.appendBytesMax;
-    const entries = log.sliceWithin(peer.nextIndex, config.appendEntriesMax, bytesMax);
+    const countMax = Math.min(config.appendEntriesMax, sendableIndex - prevIndex);
+    const entries = log.sliceWithin(peer.nextIndex, countMax, bytesMax);
     // The read has failed. The follower's next response causes another attempt.
     if (entries.length === 0) return;
     let bytes = 0;
@@ -160,7 +161,7 @@ export function checkAcknowledged(state: CoreState, index: number): boolean {
 }
 
 /** Checks that an entry of the leader contradicts no committed entry (§5.4). If it does, sets `logFault` and returns false. */
-function checkCommitted(state: CoreState, index: number, term: number): boolean {
+export function checkCommitted(state: CoreState, index: number, term: number): boolean {
   const { log, commitIndex } = state;
   if (index > commitIndex) return true;
   const ownTerm = log.termAt(index);

@@ -1,6 +1,6 @@
 import { campaign } from './election.ts';
 import type { Raft } from './raft.ts';
-import { checkAcknowledged, receiveAppend, receiveSnapshot } from './replication.ts';
+import { checkAcknowledged, checkCommitted, receiveAppend, receiveSnapshot } from './replication.ts';
 import { NO_MEMBER, type Message } from './types.ts';
 
 /** Handles a message of the current term on a follower. */
@@ -25,6 +25,8 @@ export function stepFollower(raft: Raft, message: Message): void {
       return campaign(raft, true);
     case 'ReadIndexResponse':
       if (!raft.askedReads.take(message.context)) return;
+      // A read index is an entry of the leader's term. It can arrive before any append has compared the logs.
+      if (!checkCommitted(raft, message.index, message.term)) return;
       raft.readStates.push({ context: message.context, index: message.index, stampMs: message.stampMs });
       return;
     default:
@@ -39,6 +41,7 @@ function hear(raft: Raft, { from }: Message): boolean {
   if (raft.leaderId !== NO_MEMBER && raft.leaderId !== from) return false;
   raft.leaderId = from;
   raft.electionElapsed = 0;
+  raft.mayBeOutdated = false;
   return true;
 }
 

@@ -17,7 +17,7 @@ import { SlicedCommands } from './log/sliced-commands.ts';
 import type { StoredLog } from './log/stored-log.ts';
 import { ClusterRelease } from './members/cluster-release.ts';
 import { MemoryReports } from './members/memory-reports.ts';
-import { extendTimeline } from './members/timeline.ts';
+import { committedTimeline, extendTimeline } from './members/timeline.ts';
 import { PeerHandler, type LoopControl } from './peer-handler.ts';
 import { Requests } from './requests/requests.ts';
 import { StateHolds } from './requests/state-holds.ts';
@@ -119,7 +119,12 @@ export function assemble<Result, Engine extends ReplicaEngine>(
   const append = (data: Uint8Array): boolean => typeof node.propose(data, logTime.nowMs()) === 'number';
   const release = new ClusterRelease({ ...parts, append });
   const firstTransfer = prng.below(2 ** 21) * 2 ** 32;
-  const snapshots = new SnapshotTraffic({ ...parts, release, firstTransfer, onChange: schedule });
+  const snapshots = new SnapshotTraffic({
+    ...parts,
+    ...{ release, firstTransfer, onChange: schedule },
+    timeline: () => committedTimeline(store, node),
+    onDiverged: (leader) => damage.excludeDiverged(leader),
+  });
   const compaction = new LogCompaction({ ...parts, snapshots, slowest, reserve: () => reserve });
   const diskStalledMs = (): number => longWork.diskStalledMs;
   const fitness = new Fitness(parts, { release, damage, diskStalledMs, waitsForStore });

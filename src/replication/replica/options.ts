@@ -18,6 +18,8 @@ export interface ReplicaOptions {
    * election timeout.
    */
   readonly restTicks?: number;
+  /** See `Tuning.termStepMax`. Most simulations omit it, because terms that never repeat would hide bugs in voting. */
+  readonly termStepMax?: number;
   /** A leader hands over if its disk, a long entry or its replication has made no progress for longer than this. */
   readonly diskStallMsMax: number;
   /** Whether this server, as a Raft leader, confirms reads by a lease (`raft/read-lease.ts`). */
@@ -50,12 +52,16 @@ export interface ReplicaOptions {
   readonly finishUpgradeMs: number;
 }
 
+/** The largest random step of a term, after a restart or in a recovery. Two histories take the same one once in a million times. */
+export const TERM_STEP_MAX = 2 ** 20;
+
 export const defaultReplicaOptions: ReplicaOptions = {
   tickMs: 25,
   heartbeatIntervalMs: 50,
   electionTimeoutMs: 500,
   // No shorter than `netLimits.stableMsMin`, because peers are slow to notice a crash over a younger connection.
   firstElectionTimeoutMs: 1_000,
+  termStepMax: TERM_STEP_MAX,
   diskStallMsMax: 2_000,
   logBytesMax: limits.logBytesMax,
   dirtyBytesMax: limits.unflushedBytesMax,

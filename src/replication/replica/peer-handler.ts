@@ -1,6 +1,7 @@
 import { needFor, releaseDraftOf } from '../../common/releases.ts';
 import {
   isOtherCluster,
+  type PeerHistory,
   type PeerIdentity,
   type PeerMessage,
   type TransportHandler,
@@ -9,6 +10,7 @@ import type { PrepareOk } from '../primary-backup/types.ts';
 import { serverOf, type AppendEntriesResponse, type MemberId } from '../raft/types.ts';
 import type { Fitness } from './fitness/fitness.ts';
 import type { Damage } from './integrity/damage.ts';
+import type { Histories } from './integrity/histories.ts';
 import type { LogTime, TimeBroadcaster } from './time/log-time.ts';
 import type { Core, EngineParts, ReplicaEngine } from './engines/replica-engine.ts';
 import type { Requests } from './requests/requests.ts';
@@ -26,6 +28,7 @@ export interface LoopControl {
   readonly ticks: Ticks;
   /** Whether the replica is stopped or excluded. */
   readonly isHalted: () => boolean;
+  readonly isStopped: () => boolean;
   /** Whether the core or the engine has work for a turn. */
   readonly hasWork: () => boolean;
   /** Schedules a turn, without waking the ticks of an idle server. */
@@ -81,6 +84,27 @@ export class PeerHandler<Result> implements TransportHandler {
     const self = this.identity();
     if (isOtherCluster(peer.clusterId, self.clusterId)) this.onOtherCluster(self.clusterId);
     return this.#loop.engine.admit(peer, self);
+  }
+
+  history(): PeerHistory | null {
+    return this.#withHistories((histories) => histories.own());
+  }
+
+  compareHistory(serverId: number, history: PeerHistory): string | null {
+    return this.#withHistories((histories) => histories.compare(serverId, history));
+  }
+
+  /** Returns null unless this server belongs to a cluster and can read its state. */
+  #withHistories<T>(use: (histories: Histories) => T): T | null {
+    const { engine, damage, isStopped, contain } = this.#loop;
+    if (engine.histories === undefined || engine.clusterId === '' || isStopped() || damage.isStateDamaged)
+      return null;
+    try {
+      return use(engine.histories);
+    } catch (error) {
+      contain(error);
+      return null;
+    }
   }
 
   onConnected(peer: MemberId): void {

@@ -66,6 +66,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   onProgress: () => void = () => undefined;
   /** The clusters that this one has replaced through a recovery. */
   formerClusterIds: readonly string[];
+  /** The number of terms that this process has seen. Terms are not consecutive, so their numbers do not count elections. */
+  termCount = 0;
   readonly #parts: ReplicaParts<Result>;
   readonly #components: Components<Result, Engine>;
   readonly #node: Core;
@@ -92,6 +94,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const hooks = {
       ticks: this.#ticks,
       isHalted: () => this.#isHalted,
+      isStopped: () => this.#stopped,
       hasWork: () => this.#hasWork(),
       schedule: () => this.#schedule(),
       contain: (error: unknown) => this.#contain(error),
@@ -176,6 +179,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     if (term === this.#leadership.term && leaderId === this.#leadership.leaderId) return;
     const { timeBroadcaster, release, requests, snapshots } = this.#components;
     const before = this.#leadership.leaderId;
+    if (term !== this.#leadership.term) this.termCount++;
     this.#leadership = { term, leaderId };
     this.traces.times.restart(term, leaderId !== NO_MEMBER);
     if (this.isLeader) timeBroadcaster.leads();

@@ -156,7 +156,7 @@ export class Diagnostics {
     return {
       changes: machine.changeCount,
       reads: this.#parts.service.activity.keysRead,
-      term: replica.node.term,
+      termCount: replica.termCount,
       connections: admission.connections,
       memoryBytes: memoryUsage().rss,
       diskBytes: wal.bytesOnDisk + store.bytesOnDisk,

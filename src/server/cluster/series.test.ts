@@ -13,7 +13,7 @@ function server() {
   const counts = {
     changes: 0,
     reads: 0,
-    term: 1,
+    termCount: 1,
     connections: 3,
     memoryBytes: 4,
     diskBytes: 5,
@@ -28,7 +28,7 @@ test('each sample covers the preceding ten seconds', () => {
   const { scheduler, counts, log } = server();
   // Changes replayed at startup do not count as current activity.
   counts.changes = 1_000_000;
-  counts.term = 2;
+  counts.termCount = 2;
   scheduler.runFor(10_000);
   for (const rate of [10, 0, 30]) {
     counts.changes += rate * 10;
@@ -36,7 +36,7 @@ test('each sample covers the preceding ten seconds', () => {
     for (let i = 0; i < rate; i++) counts.writeDurations.add(4);
     scheduler.runFor(10_000);
   }
-  counts.term = 3;
+  counts.termCount = 3;
   scheduler.runFor(15_000);
   const { everyMs, fromMs, series } = pointsSince(log.hour, 0);
   assert.equal(everyMs, 10_000);

@@ -12,7 +12,7 @@ export interface Counts {
   readonly changes: number;
   /** Keys that were read at this server. */
   readonly reads: number;
-  readonly term: number;
+  readonly termCount: number;
   readonly connections: number;
   readonly memoryBytes: number;
   readonly diskBytes: number;
@@ -113,7 +113,7 @@ export class SeriesLog {
       readP99Ms: durationPercentile(read, 0.99),
       syncP50Ms: durationPercentile(sync, 0.5),
       syncP99Ms: durationPercentile(sync, 0.99),
-      elections: isStarting ? 0 : counts.term - before.counts.term,
+      elections: isStarting ? 0 : counts.termCount - before.counts.termCount,
       connections: counts.connections,
       memoryBytes: counts.memoryBytes,
       diskBytes: counts.diskBytes,

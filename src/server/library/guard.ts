@@ -40,6 +40,9 @@ export class Guard {
           admit: (peer) => this.run(() => replica.admit(peer), 'the replica has failed'),
           onMessage: (from, message) => this.run(() => replica.onMessage(from, message), undefined),
           onCloned: (reason) => this.run(() => replica.onCloned?.(reason), undefined),
+          history: () => this.run(() => replica.history?.() ?? null, null),
+          compareHistory: (serverId, history) =>
+            this.run(() => replica.compareHistory?.(serverId, history) ?? null, null),
           onConnected: (peer) => this.run(() => replica.onConnected(peer), undefined),
           onDisconnected: (serverId, refused) =>
             this.run(() => replica.onDisconnected(serverId, refused), undefined),

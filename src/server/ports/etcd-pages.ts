@@ -54,8 +54,8 @@ function etcdMetricsOf(
   const hasLeader = replica.leaderServer() !== null;
   to.gauge('etcd_server_has_leader', 'Whether this server is in contact with a leader.', Number(hasLeader));
   to.gauge('etcd_server_is_leader', 'Whether this server is the leader.', Number(replica.isLeader));
-  const changes = 'Current term, which increases with each new leader.';
-  to.counter('etcd_server_leader_changes_seen_total', changes, node.term);
+  const changes = 'Number of terms that this server has seen since its start.';
+  to.counter('etcd_server_leader_changes_seen_total', changes, replica.termCount);
   const committed = 'Number of log entries known to be committed.';
   to.counter('etcd_server_proposals_committed_total', committed, node.commitIndex);
   const applied = 'Number of log entries applied on this server.';

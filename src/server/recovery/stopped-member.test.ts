@@ -9,6 +9,7 @@ import { encodeConfEntry } from '../../replication/raft/confchange/encoding.ts';
 import type { Entry } from '../../replication/raft/types.ts';
 import { encodeProposals, encodeRecord, encodeSlice } from '../../replication/replica/log/envelope.ts';
 import { SlicedCommands } from '../../replication/replica/log/sliced-commands.ts';
+import { holds } from '../../replication/replica/members/timeline.ts';
 import { encodeCommand } from '../../state/commands.ts';
 import { recoverStopped, withStoppedMember } from './stopped-member.ts';
 
@@ -112,6 +113,17 @@ async function assertRecovers(server: Server): Promise<void> {
     ['v', 'v', 2 ** 40 + 2],
   );
   assert.equal(new SlicedCommands(store).begun.size, 0);
+  // The old cluster may have continued with the next term at the index of the recovery.
+  const positions = [
+    [1, 7],
+    [1, 8],
+    [2, 8],
+  ] as const;
+  assert.deepEqual(
+    positions.map(([term, index]) => holds(replica.engine.timeline, { term, index })),
+    [true, false, false],
+  );
+  assert.deepEqual(replica.engine.acknowledged, { term: replica.node.term, index: replica.node.lastIndex });
 }
 
 for (const crash of ['crashProcess', 'losePower'] as const) {

@@ -3,7 +3,7 @@ import type { Failure } from '../../common/failure-log.ts';
 import type { Validity } from '../../common/tls/key-files.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { RefusedClone } from '../../replication/net/clone-check.ts';
-import type { Verdict } from '../../replication/replica/integrity/verdicts.ts';
+import { excludes, type Verdict } from '../../replication/replica/integrity/verdicts.ts';
 import type { ServerEntry } from '../../replication/replica/log/envelope.ts';
 import type { ConnectionUsage } from '../listeners/tls-usage.ts';
 
@@ -104,11 +104,19 @@ export function absenceOf(
   return `${what} ${row.id} ${state}${row.reason === undefined ? '' : `: ${row.reason}`}`;
 }
 
-/** The servers that are up, most up-to-date first. */
+const exclusionRank = (
+  server: ReplicationFields & { readonly integrity?: { readonly verdict?: Verdict['kind'] } },
+): number => Number(excludes(server.integrity?.verdict));
+
+/** The servers that are up, most up-to-date first. The term of an excluded server can belong to another history. */
 export const newestFirst = <Status extends ReplicationFields>(
   servers: readonly MemberRow<Status>[],
 ): readonly Status[] =>
-  servers.filter((server) => server.up).toSorted((a, b) => b.term - a.term || b.commitIndex - a.commitIndex);
+  servers
+    .filter((server) => server.up)
+    .toSorted(
+      (a, b) => exclusionRank(a) - exclusionRank(b) || b.term - a.term || b.commitIndex - a.commitIndex,
+    );
 
 type Row = MemberRow<ReplicationFields>;
 

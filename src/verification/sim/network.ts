@@ -1,9 +1,10 @@
 import { crc32 } from 'node:zlib';
 import type { Prng } from '../../base/prng.ts';
-import { RELEASE_1 } from '../../common/releases.ts';
+import { RELEASE_1, supports } from '../../common/releases.ts';
 import { generationOf, serverOf, type MemberId } from '../../replication/raft/types.ts';
 import {
   channelOf,
+  isOtherCluster,
   type PeerIdentity,
   type PeerMessage,
   type Transport,
@@ -432,12 +433,27 @@ export class SimTransport implements Transport {
     if (peer?.name !== name) {
       // A message from an exited process is not a handshake: the server's next process has the same identity.
       if (!source.process.alive) return false;
+      // This refusal is not remembered, because the next attempt compares what has been committed by then.
+      if (!this.#sharesHistoryWith(source, handler)) return false;
       const admitted = source.#welcomes(handler.identity()) && handler.admit(sender) === null;
       peer = { serverId, name, admitted };
       this.#peers.set(machine, peer);
       if (peer.admitted) handler.onConnected(sender.member);
     }
     return peer.admitted;
+  }
+
+  /** Lets both ends compare their histories, as far as their builds do. */
+  #sharesHistoryWith(source: SimTransport, handler: TransportHandler): boolean {
+    const [own, other] = [handler.identity(), source.identity()];
+    if (isOtherCluster(own.clusterId, other.clusterId)) return true;
+    if (!supports(Math.min(own.release, other.release), 'comparedHistories')) return true;
+    const ours = handler.history?.();
+    const theirs = source.#handler?.history?.();
+    if (!ours || !theirs) return true;
+    let isShared = true;
+    source.process.run(() => (isShared = !source.#handler?.compareHistory?.(this.serverId, ours)));
+    return !handler.compareHistory?.(source.serverId, theirs) && isShared;
   }
 
   /** Checks at every message, because a real server disconnects a clone as soon as it reaches the original. */

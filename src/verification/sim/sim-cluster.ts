@@ -43,7 +43,9 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
   readonly #scheduler: Scheduler;
   readonly #prng: Prng;
   readonly #transcript: Transcript;
-  readonly #invariants = new ClusterInvariants();
+  #invariants = new ClusterInvariants();
+  /** The members whose history is not the one that the invariants follow. */
+  readonly #ignored = new Set<MemberId>();
   readonly #states = new Map<number, KnownState>();
   /** The highest index checked as applied, by server ID. */
   readonly #appliedIndex = new Map<number, number>();
@@ -174,6 +176,19 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     this.#invariants.rolledBack(member);
   }
 
+  /** Exempts a server from the invariants until it is rebuilt, because it has another history. */
+  ignore(server: SimServer): void {
+    this.#ignored.add(server.member);
+    this.#invariants.rolledBack(server.member);
+  }
+
+  /** Records that a quorum was replaced by old copies, and follows their history from now on. No server may be running. */
+  fork(leftBehind: readonly SimServer[]): void {
+    this.#invariants = new ClusterInvariants();
+    this.#states.clear();
+    for (const server of leftBehind) this.ignore(server);
+  }
+
   /** Draws servers at random until they form a quorum in every configuration that may be in force. */
   core(prng: Prng): SimServer[] {
     const { servers } = this;
@@ -272,7 +287,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
 
   started(server: SimServer): void {
     const { open } = server;
-    if (open === null) return;
+    if (open === null || this.#ignored.has(server.member)) return;
     const { node } = open.replica;
     const { term, votedFor, lastIndex } = server.promised;
     this.log(server, `started at t${node.term} log ${node.firstIndex}..${node.lastIndex}`);
@@ -293,7 +308,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
 
   observe(server: SimServer): void {
     const { open } = server;
-    if (open === null) return;
+    if (open === null || this.#ignored.has(server.member)) return;
     const { node } = open.replica;
     guarded(() => {
       this.#invariants.observe(node);
@@ -317,13 +332,14 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
   }
 
   sent(server: SimServer, message: PeerMessage): void {
-    if (!isRaftMessage(message)) return;
+    if (!isRaftMessage(message) || this.#ignored.has(server.member)) return;
     guarded(() => this.#invariants.sent(message, server.durable));
   }
 
   advanced(server: SimServer, position: Position): void {
     const { open } = server;
-    if (open !== null) this.#checkState(server.id, position, open.machine.stateHash());
+    if (open !== null && !this.#ignored.has(server.member))
+      this.#checkState(server.id, position, open.machine.stateHash());
   }
 
   /**

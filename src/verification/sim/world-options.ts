@@ -2,7 +2,7 @@ import { limits } from '../../common/limits.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import type { HistoryLimits } from '../../state/history/history.ts';
 import type { KvOptions } from '../../state/options.ts';
-import type { ReplicaOptions } from '../../replication/replica/options.ts';
+import { TERM_STEP_MAX, type ReplicaOptions } from '../../replication/replica/options.ts';
 import type { DiskFaults } from './disk.ts';
 import type { NetworkFaults } from './network.ts';
 
@@ -164,6 +164,7 @@ export function drawWorld(seed: number): WorldOptions {
       tickMs,
       heartbeatIntervalMs,
       electionTimeoutMs,
+      termStepMax: seed % 4 === 0 ? TERM_STEP_MAX : 1,
       diskStallMsMax: electionTimeoutMs * pick(1, 4),
       logBytesMax,
       dirtyBytesMax: pick(20_000, 1_000_000),

@@ -3,6 +3,7 @@ import { soleVoter } from '../../raft/confchange/apply.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
 import { NO_MEMBER, serverOf, type ConfState, type Entry, type MemberId } from '../../raft/types.ts';
 import { Succession } from '../fitness/succession.ts';
+import { Histories } from '../integrity/histories.ts';
 import { encodeRecord, type BindRecord, type FoundRecord, type MembersRecord } from '../log/envelope.ts';
 import type { AddressBook } from '../members/address-book.ts';
 import { AddressRecorder } from '../members/address-recorder.ts';
@@ -30,6 +31,7 @@ export interface RaftParts extends EngineParts {
  */
 export class RaftEngine implements ReplicaEngine {
   readonly node: RawNode;
+  readonly histories: Histories;
   readonly #parts: RaftParts;
   readonly #loop: Loop;
   readonly #founding: Founding;
@@ -50,6 +52,7 @@ export class RaftEngine implements ReplicaEngine {
     this.#parts = parts;
     this.#loop = loop;
     this.#founding = new Founding(parts);
+    this.histories = new Histories(parts, loop.damage);
     const logTimeMs = (): number => loop.logTime.nowMs();
     this.#moving = new Moving({ ...parts, logTimeMs });
     this.#recorder = new AddressRecorder({ ...parts, logTimeMs });

@@ -15,6 +15,7 @@ import type { MembersRecord } from '../log/envelope.ts';
 import type { Fitness } from '../fitness/fitness.ts';
 import type { Identity } from '../members/identity.ts';
 import type { Damage } from '../integrity/damage.ts';
+import type { Histories } from '../integrity/histories.ts';
 import type { LogTime } from '../time/log-time.ts';
 import type { ReplicaOptions } from '../options.ts';
 import type { ReplicaStatus } from '../replica-status.ts';
@@ -44,7 +45,7 @@ export interface Loop {
   readonly requests: Pick<Requests<unknown>, 'readBarrier' | 'readIndex'>;
   readonly logTime: LogTime;
   readonly release: ClusterRelease;
-  readonly damage: Readonly<Pick<Damage, 'error' | 'isQuarantined'>>;
+  readonly damage: Readonly<Pick<Damage, 'error' | 'isQuarantined' | 'excludeDiverged'>>;
   readonly fitness: Fitness;
   /** See `mustWaitForStore`. */
   readonly waitsForStore: () => boolean;
@@ -83,6 +84,8 @@ export interface ReplicaEngine extends HeartbeatSource {
 
   /** See `TransportHandler.admit`. `self` is this server's identity. */
   admit(peer: PeerIdentity, self: PeerIdentity): string | null;
+  /** Absent if the engine does not compare histories in the handshake. */
+  readonly histories?: Histories;
   onConnected(peer: MemberId): void;
   /** Handles a message that is specific to this engine. */
   onMessage(from: MemberId, message: PeerMessage): void;

@@ -32,6 +32,8 @@ export class Damage {
   /** The most serious damage so far, or null. */
   error: KvraftError | null = null;
   isQuarantined = false;
+  /** Whether the state must not be read. That of a replica that is only excluded is intact. */
+  isStateDamaged = false;
   /** Whether fatal damage leaves a verdict too. The owner must then check for it before the next start. */
   recordsFatal = false;
   /** Whether a quarantine can end in a repair. Otherwise, damage to the state is fatal. */
@@ -40,7 +42,6 @@ export class Damage {
   onChange: () => void = () => undefined;
   readonly #parts: DamageParts;
   readonly #loop: DamageLoop;
-  #isStateDamaged = false;
 
   constructor(parts: DamageParts, loop: DamageLoop) {
     this.#parts = parts;
@@ -100,6 +101,15 @@ export class Damage {
     if (!this.isClone) this.#exclude({ kind: 'cloned', reason });
   }
 
+  /** Excludes the replica, because the leader on this server lacks an entry that is committed here. */
+  excludeDiverged(leaderServer: number): void {
+    if (this.#parts.verdicts.get('diverged') !== undefined) return;
+    const reason =
+      `its committed entries contradict those of the leader, server ${leaderServer}, so one of them has returned from an older ` +
+      'copy of its data; this server may have the only copy of acknowledged writes';
+    this.#exclude({ kind: 'diverged', reason });
+  }
+
   /** Records damage that cannot cause a wrong result, so that the replica continues to serve. */
   report(error: KvraftError): void {
     if (this.error === null || this.fatalRequest !== null) this.#record(error);
@@ -108,7 +118,7 @@ export class Damage {
   /** Quarantines the replica if the error is about damage or a fatal request. Returns false if the caller must treat the error as fatal. */
   contain(error: unknown): boolean {
     if (!(error instanceof FatalRequestError) && !isDamage(error)) return false;
-    if (this.#isStateDamaged) return true;
+    if (this.isStateDamaged) return true;
     if (error instanceof FatalRequestError) {
       this.#quarantine(error, `this server ${error.message}; see kvraft status`);
       return true;
@@ -129,7 +139,7 @@ export class Damage {
   }
 
   #quarantine(error: KvraftError, message?: string): void {
-    this.#isStateDamaged = true;
+    this.isStateDamaged = true;
     this.isQuarantined = true;
     // An entry may be half applied, so no checkpoint must follow.
     this.#parts.store.fail(error);

@@ -37,8 +37,10 @@ function writer(): { writer: LogWriter; batches: WalBatch[]; sync: () => void; d
   };
 }
 
-test('a commit index is never written before an entry that it covers', () => {
+test('a commit index is never written before the replacement of an entry that it covers', () => {
   const { writer: log, batches } = writer();
+  log.write({ hardState: null, entries: [entry(7)], mustSync: true }, true, () => undefined);
+  batches.length = 0;
   log.write({ hardState: state(17), entries: [entry(7), entry(8)], mustSync: true }, true, () => undefined);
   assert.deepEqual(
     batches[0]?.hardState,
@@ -47,6 +49,12 @@ test('a commit index is never written before an entry that it covers', () => {
   );
   log.write({ hardState: null, entries: [], mustSync: false }, true, () => undefined);
   assert.deepEqual(batches[1]?.hardState, state(17), 'the full commit index goes with the next write');
+});
+
+test('the commit index of new entries is written with them', () => {
+  const { writer: log, batches } = writer();
+  log.write({ hardState: state(8), entries: [entry(7), entry(8)], mustSync: true }, true, () => undefined);
+  assert.deepEqual(batches[0]?.hardState, state(8));
 });
 
 test('a change of only the commit index is deferred to the next write', () => {

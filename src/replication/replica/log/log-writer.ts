@@ -8,10 +8,13 @@ export class LogWriter {
   readonly #store: Store;
   /** A hard state whose commit index has not been written yet. It goes with the next write. */
   #unwritten: HardState | null = null;
+  /** The highest index that the log has had. */
+  #highestIndex: number;
 
   constructor({ wal, store }: { readonly wal: Wal; readonly store: Store }) {
     this.#wal = wal;
     this.#store = store;
+    this.#highestIndex = wal.durableIndex;
   }
 
   /**
@@ -27,12 +30,13 @@ export class LogWriter {
     }
     this.#unwritten = null;
     const first = batch.entries[0]?.index ?? Infinity;
-    if (hardState !== null && hardState.commitIndex >= first) {
+    if (hardState !== null && hardState.commitIndex >= first && first <= this.#highestIndex) {
       // The hard state is written before the entries. After a torn write, this commit index would cover the
-      // old entries that they replace.
+      // old entries that they replace. If they replace none, the next start limits it to the end of the log.
       this.#unwritten = hardState;
       hardState = { ...hardState, commitIndex: first - 1 };
     }
+    this.#highestIndex = Math.max(this.#highestIndex, batch.entries.at(-1)?.index ?? 0);
     this.#wal.append({ hardState, entries: batch.entries, mustSync: batch.mustSync }, () => {
       this.#store.setLogDurable(this.#wal.durableIndex);
       done();

@@ -5,6 +5,7 @@ import { generationOf, memberId, serverOf } from '../../raft/types.ts';
 import { namespaces, type StateStorage } from '../../store/store.ts';
 import { isOtherCluster, type PeerIdentity } from '../../net/transport.ts';
 import type { BindRecord, FoundRecord } from '../log/envelope.ts';
+import { parseTimeline, type Timeline } from './timeline.ts';
 
 const KEY_MEMBERSHIP = `${namespaces.replica}membership`;
 const KEY_CONF = `${namespaces.replica}conf`;
@@ -106,15 +107,21 @@ export class Membership {
   }
 }
 
-/** Encodes a configuration as JSON. For a snapshot, `needs` is the release that its state requires. */
-export function encodeConf(conf: ConfState, needs?: ReleaseNeed): Uint8Array {
-  return Buffer.from(JSON.stringify(needs === undefined ? conf : { ...conf, needs }), 'utf8');
+/** Encodes a configuration as JSON. For a snapshot, `needs` is the release that its state requires, and `timeline` that of its sender. */
+export function encodeConf(conf: ConfState, needs?: ReleaseNeed, timeline?: Timeline): Uint8Array {
+  return Buffer.from(JSON.stringify({ ...conf, needs, timeline }), 'utf8');
 }
 
 /** The release that the snapshot with this encoded configuration requires, or null if it names none. */
 export function needsOf(conf: Uint8Array): ReleaseNeed | null {
   const { needs } = JSON.parse(Buffer.from(conf).toString('utf8')) as { needs?: ReleaseNeed };
   return needs ?? null;
+}
+
+/** The timeline in the encoded configuration of a snapshot, or null if it has none. */
+export function timelineIn(conf: Uint8Array): Timeline | null {
+  const { timeline } = JSON.parse(Buffer.from(conf).toString('utf8')) as { timeline?: unknown };
+  return parseTimeline(timeline);
 }
 
 /** Decodes a configuration. Throws `PROTOCOL` if it is malformed. */

@@ -4,7 +4,15 @@ import { needFor, releaseOf } from '../../../common/releases.ts';
 import type { Position, Store } from '../../store/store.ts';
 import { LogReplay } from '../apply/log-replay.ts';
 import { encodeRecord } from '../log/envelope.ts';
-import { holds, TERMS_MAX, timelineOf, type Timeline } from './timeline.ts';
+import {
+  committedTimeline,
+  contradicts,
+  holds,
+  parseTimeline,
+  TERMS_MAX,
+  timelineOf,
+  type Timeline,
+} from './timeline.ts';
 
 function emptyState() {
   const values = new Map<string, Uint8Array>();
@@ -21,7 +29,7 @@ function emptyState() {
     replay.apply({ index: state.position.index + 1, term, stampMs: 0, type: 'normal', data });
   const upgrade = (term: number, release: number): void =>
     apply(term, encodeRecord({ record: 'release', ...needFor(release) }));
-  return { apply, upgrade, values, timeline: () => timelineOf(store) };
+  return { apply, upgrade, values, store, timeline: () => timelineOf(store) };
 }
 
 test('a timeline holds exactly the entries of its history', () => {
@@ -70,4 +78,37 @@ test('the timeline keeps only the latest terms', () => {
   assert.equal(timeline().terms.length, TERMS_MAX);
   assert.equal(holds(timeline(), { term: 1, index: 1 }), null);
   assert.equal(holds(timeline(), { term: 2, index: 2 }), true);
+});
+
+test('two histories contradict each other only if they differ at an index that both have', () => {
+  const of = (lastIndex: number, ...terms: [number, number][]): Timeline => ({ terms, lastIndex });
+  const own = of(20, [3, 5], [7, 15]);
+  for (const [other, expected] of [
+    [of(0), false],
+    [of(4, [1, 1]), false],
+    [of(14, [3, 5]), false],
+    [of(30, [3, 5], [7, 15], [8, 21]), false],
+    [of(30, [9, 25]), false],
+    [of(15, [3, 5]), true],
+    [of(30, [3, 5], [6, 15]), true],
+    [of(30, [5, 25]), true],
+  ] as const)
+    assert.deepEqual(
+      [contradicts(own, other), contradicts(other, own)],
+      [expected, expected],
+      JSON.stringify(other),
+    );
+});
+
+test('the committed entries of the log continue the timeline of the state', () => {
+  const { upgrade, store } = emptyState();
+  upgrade(1, releaseOf('timeline'));
+  const log = [0, 1, 1, 1, 4, 4, 6, 9, 9, 11];
+  const { terms, lastIndex } = committedTimeline(store, { commitIndex: 8, termAt: (index) => log[index] });
+  assert.deepEqual([terms.flat(), lastIndex], [[1, 1, 4, 4, 6, 6, 9, 7], 8]);
+});
+
+test('a malformed timeline is ignored', () => {
+  for (const value of [undefined, null, 1, {}, { terms: [[1]], lastIndex: 1 }, { terms: [], lastIndex: '1' }])
+    assert.equal(parseTimeline(value), null);
 });

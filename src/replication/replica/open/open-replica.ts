@@ -51,6 +51,7 @@ export function openReplica<Machine extends StateMachine>(
     prng,
     electionTicks,
     restTicks: options.restTicks ?? Math.max(1, Math.floor(electionTicks / BEATS_IN_TIMEOUT)),
+    termStepMax: options.termStepMax ?? 1,
     heartbeatTicks: Math.ceil(options.heartbeatIntervalMs / options.tickMs),
     uncommittedBytesMax: options.uncommittedBytesMax,
     appendBytesMax: options.appendBytesMax ?? defaultTuning.appendBytesMax,

@@ -172,6 +172,8 @@ class ViewServerTransport implements Transport {
         else this.onPing(from, message);
       },
       onCloned: (reason) => replica.onCloned?.(reason),
+      history: () => replica.history?.() ?? null,
+      compareHistory: (serverId, history) => replica.compareHistory?.(serverId, history) ?? null,
       onConnected: (peer) => {
         if (isViewServer(peer)) replica.onConnected(peer);
       },

@@ -9,6 +9,7 @@ import { AddressBook } from '../members/address-book.ts';
 import { randomHex, type EngineName } from '../members/identity.ts';
 import { Membership } from '../members/membership.ts';
 import { addFormerCluster } from '../members/former-clusters.ts';
+import { TERM_STEP_MAX } from '../options.ts';
 import {
   finishRecovery,
   lastPosition,
@@ -33,7 +34,8 @@ export async function prepareRecovery(
   const plan = begun ?? {
     formerClusterId: identity.clusterId,
     index: lastPosition(member).index + 1,
-    term: initial.hardState.term + 1,
+    // The old cluster may have continued without this server, and its terms must not pass for this one.
+    term: initial.hardState.term + 1 + (engine === 'raft' ? prng.below(TERM_STEP_MAX) : 0),
   };
   await prepareState(member, plan, replaying, (stampMs) => {
     changeMachine(stampMs);

@@ -30,6 +30,7 @@ test('a snapshot transfer between LMDB stores survives a fault at every step', (
         logger: FailureLog.of(silentLogger, nodeClock),
         release: { need: () => undefined },
         ack: (_, ack) => clock.defer(() => sender?.onAck(ack, 0)),
+        accepts: () => true,
         onStaged: () => {
           isCommitting = true;
           try {

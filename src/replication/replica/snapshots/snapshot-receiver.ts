@@ -7,7 +7,8 @@ import type { SnapshotAck, SnapshotChunk } from '../../net/transport.ts';
 import { isDiskFull } from '../../store/backend.ts';
 import type { Store, StoreInstall } from '../../store/store.ts';
 import type { ClusterRelease } from '../members/cluster-release.ts';
-import { decodeConf, needsOf } from '../members/membership.ts';
+import { decodeConf, needsOf, timelineIn } from '../members/membership.ts';
+import type { Timeline } from '../members/timeline.ts';
 
 /** The number of out-of-order chunks that are buffered. This exceeds the sender's window. */
 const EARLY_CHUNKS_MAX = 16;
@@ -34,6 +35,8 @@ export interface SnapshotReceiverOptions {
   readonly store: Store;
   readonly logger: FailureLog;
   readonly release: Pick<ClusterRelease, 'need'>;
+  /** Whether a snapshot from a leader with this timeline is allowed to replace the state. */
+  readonly accepts: (from: MemberId, timeline: Timeline) => boolean;
   readonly ack: (to: MemberId, ack: SnapshotAck) => void;
   /** Called when the whole snapshot is staged and synced. The core then decides whether to install it. */
   readonly onStaged: (from: MemberId, meta: SnapshotMeta) => void;
@@ -122,6 +125,8 @@ export class SnapshotReceiver {
         stampMs: chunk.stampMs,
         confState: decodeConf(chunk.conf),
       };
+      const timeline = timelineIn(chunk.conf);
+      if (timeline !== null && !this.#options.accepts(from, timeline)) return false;
       this.#options.release.need(needsOf(chunk.conf));
       this.#checkSize(chunk);
       const install = this.#options.store.beginInstall(meta);

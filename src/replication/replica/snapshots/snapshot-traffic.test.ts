@@ -59,6 +59,8 @@ class Leader {
       clock: this.clock,
       logger: this.failures,
       release: { current: RELEASE, needs: { release: 1, version: '' }, need: () => undefined },
+      timeline: () => ({ terms: [], lastIndex: 0 }),
+      onDiverged: () => undefined,
       firstTransfer: 1,
       onChange: () => undefined,
     });
@@ -162,6 +164,8 @@ test('a new transfer does not abort a snapshot that the core has accepted', () =
     clock: new ManualClock(),
     logger: silentLogger,
     release: { current: RELEASE, needs: { release: 1, version: '' }, need: () => undefined },
+    timeline: () => ({ terms: [], lastIndex: 0 }),
+    onDiverged: () => undefined,
     firstTransfer: 1,
     onChange: () => undefined,
   });
@@ -202,6 +206,7 @@ test('a follower answers a repeated chunk while its disk is still writing that c
     logger: FailureLog.of(silentLogger, new ManualClock()),
     release: { need: () => undefined },
     ack: (_to, { next, failed }) => acks.push({ next, failed }),
+    accepts: () => true,
     onStaged: () => undefined,
   });
   const leader = new Leader();
@@ -230,6 +235,7 @@ test('a follower refuses a snapshot that cannot fit before it stages any of it, 
       logger: leader.failures,
       release: { need: () => undefined },
       ack: () => undefined,
+      accepts: () => true,
       onStaged: () => undefined,
     });
     receiver.onLackOfSpace = () => void events.push('unfit');

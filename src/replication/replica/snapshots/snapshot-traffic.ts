@@ -9,6 +9,7 @@ import type { SnapshotAck, SnapshotChunk, Transport } from '../../net/transport.
 import type { Store, StoreInstall } from '../../store/store.ts';
 import type { ClusterRelease } from '../members/cluster-release.ts';
 import { encodeConf } from '../members/membership.ts';
+import { contradicts, type Timeline } from '../members/timeline.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
 
@@ -60,6 +61,10 @@ export interface SnapshotTrafficOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly release: Pick<ClusterRelease, 'current' | 'needs' | 'need'>;
+  /** Returns the timeline of what this server has committed. */
+  readonly timeline: () => Timeline;
+  /** Called instead of receiving a snapshot that would replace a committed entry. */
+  readonly onDiverged: (leaderServer: number) => void;
   /** A random first transfer id, so that chunks from before a restart match no transfer. */
   readonly firstTransfer: number;
   /** Called after the core was given input, to schedule a turn. */
@@ -105,6 +110,11 @@ export class SnapshotTraffic {
       store,
       logger: this.#failures,
       release,
+      accepts: (from, theirs) => {
+        const isDiverged = contradicts(options.timeline(), theirs);
+        if (isDiverged) options.onDiverged(serverOf(from));
+        return !isDiverged;
+      },
       ack: (to, ack) => transport.send(to, ack),
       onStaged: (from, snapshot) => {
         const taken = this.#isLeader(from, this.#receivedTerm) && snapshot.index > node.commitIndex;
@@ -136,6 +146,7 @@ export class SnapshotTraffic {
     this.#senders.get(member)?.stop(REPLACED);
     this.#received.delete(member);
     const peer = serverOf(member);
+    const timeline = this.#options.timeline();
     let snapshot;
     try {
       snapshot = store.openSnapshot();
@@ -158,7 +169,7 @@ export class SnapshotTraffic {
       transfer: this.#nextTransfer++,
       term: node.term,
       snapshot,
-      conf: encodeConf(node.confStateAt(index), release.needs),
+      conf: encodeConf(node.confStateAt(index), release.needs, timeline),
       diskBytes: supports(release.current, 'snapshotSize') ? leastBytesOf(store) : undefined,
       nowMs: startMs,
       send: (chunk) => transport.send(member, chunk),

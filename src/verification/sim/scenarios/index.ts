@@ -8,6 +8,7 @@ import { storageTraps } from './storage-traps.ts';
 import { electionTraps } from './election-traps.ts';
 import { foundingScenarios } from './founding-scenarios.ts';
 import { faultScenarios } from './fault-scenarios.ts';
+import { historyScenarios } from './history-scenarios.ts';
 import { keyValueScenarios } from './key-value-scenarios.ts';
 import { outageScenarios } from './outage-scenarios.ts';
 import { lockScenarios } from './lock-scenarios.ts';
@@ -34,6 +35,7 @@ export const scenarios: readonly Scenario[] = [
   ...foundingScenarios,
   ...damageScenarios,
   ...quarantineScenarios,
+  ...historyScenarios,
   ...memberScenarios,
   ...moveScenarios,
   ...sessionTraps,

@@ -20,6 +20,7 @@ import type { Address } from '#dist/replication/net/tcp-sockets.js';
 import { TcpTransport } from '#dist/replication/net/tcp-transport.js';
 import type {
   Channel,
+  PeerHistory,
   PeerIdentity,
   PeerMessage,
   TransportHandler,
@@ -115,6 +116,8 @@ export class TestServer implements TransportHandler {
   readonly connections: MemberId[] = [];
   readonly disconnections: [number, boolean][] = [];
   readonly log: { level: string; text: string }[] = [];
+  history: () => PeerHistory | null = () => null;
+  compareHistory: (serverId: number, history: PeerHistory) => string | null = () => null;
   refuses: (peer: PeerIdentity) => string | null = () => null;
   #identity: PeerIdentity;
   readonly #shown: Pick<Address, 'tls' | 'secret'>;
