@@ -145,6 +145,11 @@ export const TASKS = {
     "has not updated Redis's files",
     'no write is lost; remove the cause and send BGSAVE, or if you need no dumps, send CONFIG SET save "" appendonly no',
   ],
+  'redis-guard': [
+    LASTING,
+    'cannot keep Redis from starting on outdated files',
+    'remove the cause, or run `kvraft redis-server --write-back` before you start Redis; it tries again by itself',
+  ],
   repair: [
     LASTING,
     'has no peer to repair its data from',

@@ -3,6 +3,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { orNull } from '../../base/or-null.ts';
 import { invalid } from '../../common/errors.ts';
+import { isOnlyGuard } from '../aof/guard.ts';
 import { parseManifest } from '../aof/manifest.ts';
 
 const MANIFEST_BYTES_MAX = 1024 * 1024;
@@ -23,7 +24,7 @@ export function findAppendOnly(directory: string): string | null {
   const all = [...own, ...own.filter(isAppendDirectory).flatMap(pathsIn)];
   const found =
     choose(
-      all.filter((path) => path.endsWith('.manifest')),
+      all.filter((path) => path.endsWith('.manifest') && !isOnlyGuard(path)),
       join(directory, 'appendonlydir', 'appendonly.aof.manifest'),
     ) ??
     choose(

@@ -9,6 +9,7 @@ import { textOf } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { SourceFile } from '../../common/source-file.ts';
 import { CommandReader } from '../aof/command-reader.ts';
+import { sizesOf } from '../aof/guard.ts';
 import type { Chunk } from '../aof/replay.ts';
 import { startsCommands } from './recognize.ts';
 
@@ -38,10 +39,10 @@ export class DataFile implements AsyncDisposable {
   timestampMs: number | null = null;
   readonly #handle: FileHandle;
 
-  private constructor(name: string, handle: FileHandle, { size, mtimeMs }: Stats) {
+  private constructor(name: string, handle: FileHandle, { mtimeMs }: Stats) {
     this.name = name;
     this.#handle = handle;
-    this.size = size;
+    this.size = sizesOf(handle.fd).ownSize;
     this.modifiedMs = mtimeMs;
   }
 

@@ -18,6 +18,7 @@ import { isValkey, MAGIC_BYTES, VERSION } from '../../api/redis/rdb/format.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import { hasCode, messageOf } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
+import { isOnlyGuard, sizesAt } from '../../migration/aof/guard.ts';
 import { findAppendOnly, findSnapshot } from '../../migration/load/data-directory.ts';
 import { canBeNewer } from '../../migration/load/select-files.ts';
 import type { FileNames } from './settings.ts';
@@ -26,7 +27,7 @@ import { invalid } from './syntax.ts';
 export interface Fingerprint {
   /** Relative to the directory. */
   readonly name: string;
-  /** Of the contents, so that it survives a copy. */
+  /** Of the contents without a guard, so that it survives a copy. */
   readonly hash: string;
   /** The file's metadata. While that stays the same, the file need not be read again. */
   readonly stamp: string;
@@ -42,17 +43,29 @@ export function stampsOf(path: string): { readonly stamp: string; readonly ident
 /** The value of `--use-data` that confirms `appendonly no`. */
 const SNAPSHOT = 'snapshot';
 
-/** The names of the files and the directory that exist. */
+export const manifestOf = ({ appendDirectory, appendFile }: FileNames): string =>
+  `${appendDirectory}/${appendFile}.manifest`;
+
+/** The contents of `appenddirname`, without the files that kvraft creates for its guard. */
+const partsIn = (path: string): string[] =>
+  readdirSync(readable(path)).filter((part) => !part.startsWith('.new-') && !isOnlyGuard(join(path, part)));
+
+/** The names of the files that exist, and that of the directory if it has any. */
 export const entriesIn = (
   directory: string,
   { snapshot, appendFile, appendDirectory }: FileNames,
-): string[] => [snapshot, appendFile, appendDirectory].filter((name) => existsSync(join(directory, name)));
+): string[] =>
+  [snapshot, appendFile, appendDirectory].filter(
+    (name) =>
+      existsSync(join(directory, name)) &&
+      (name !== appendDirectory || partsIn(join(directory, name)).length > 0),
+  );
 
 /** Like `entriesIn`, with the parts of the append-only file instead of their directory. */
 const filesIn = (directory: string, names: FileNames): string[] =>
   entriesIn(directory, names).flatMap((name) =>
     name === names.appendDirectory
-      ? readdirSync(readable(join(directory, name)))
+      ? partsIn(join(directory, name))
           .flatMap((part) => (part.startsWith(names.appendFile) ? `${name}/${part}` : []))
           .sort()
       : name,
@@ -101,8 +114,9 @@ const HASHING_PROGRAM = `
 
 /** Hashes the file as it is at the call, even if Redis then replaces or extends it. A large one takes a thread of its own. */
 export async function hashBesideLoad(path: string): Promise<string> {
-  const { size } = statSync(path);
-  if (size < THREAD_BYTES_MIN) return createHash('sha256').update(readFileSync(path)).digest('hex');
+  const { ownSize: size } = sizesAt(path);
+  if (size < THREAD_BYTES_MIN)
+    return createHash('sha256').update(readFileSync(path).subarray(0, size)).digest('hex');
   const file = openSync(path, 'r');
   const thread = new Worker(HASHING_PROGRAM, { eval: true, execArgv: [], workerData: { file, size } });
   thread.once('exit', () => closeSync(file));
@@ -112,8 +126,10 @@ export async function hashBesideLoad(path: string): Promise<string> {
 
 async function hashOf(path: string): Promise<string> {
   const hash = createHash('sha256');
-  for await (const chunk of createReadStream(path, { highWaterMark: 1024 * 1024 }))
-    hash.update(chunk as Buffer);
+  const { ownSize } = sizesAt(path);
+  if (ownSize > 0)
+    for await (const chunk of createReadStream(path, { end: ownSize - 1, highWaterMark: 1024 * 1024 }))
+      hash.update(chunk as Buffer);
   return hash.digest('hex');
 }
 
@@ -149,12 +165,11 @@ export async function fileToLoad(
   logger: Logger,
 ): Promise<string | null> {
   // A file in an unreadable directory would seem to be missing.
-  for (const name of filesIn(directory, names)) readable(join(directory, name));
-  const existing = (...parts: string[]): string | null =>
-    existsSync(join(directory, ...parts)) ? join(directory, ...parts) : null;
+  const files = filesIn(directory, names);
+  for (const name of files) readable(join(directory, name));
+  const existing = (name: string): string | null => (files.includes(name) ? join(directory, name) : null);
   const snapshot = existing(names.snapshot);
-  const appendOnly =
-    existing(names.appendDirectory, `${names.appendFile}.manifest`) ?? existing(names.appendFile);
+  const appendOnly = existing(manifestOf(names)) ?? existing(names.appendFile);
   if (appendOnly === null) {
     warnOfOthers(directory, snapshot, logger);
     if (snapshot !== null && names.isAppendOnly)

@@ -1,5 +1,5 @@
 /** Replaces Redis's files with a dump. Only files that kvraft has written are overwritten or deleted; all others move to `kvraft/replaced`. */
-import { renameSync, rmdirSync, statSync } from 'node:fs';
+import { readdirSync, renameSync, rmdirSync, statSync } from 'node:fs';
 import { chmod, chown, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { counted } from '../../base/counted.ts';
@@ -8,8 +8,9 @@ import type { SavedFiles } from '../../server/protocols/redis/snapshots.ts';
 import type { StateDump } from '../../state/backup/dump.ts';
 import { warningForVersion, type RdbFormat } from '../../state/redis/rdb-encoder.ts';
 import { writeDump, type DumpJob } from './dump-writer.ts';
-import { entriesIn, stampsOf } from './redis-files.ts';
+import { entriesIn, rdbVersionOf, stampsOf } from './redis-files.ts';
 import type { FileNames } from './settings.ts';
+import { guardStaged, moveUnderGuard, OUTDATED } from './start-guard.ts';
 import { redisRunningIn } from './surroundings.ts';
 import { invalid } from './syntax.ts';
 import type { Comparison, Volume } from './volume.ts';
@@ -30,16 +31,23 @@ export async function saveFiles(
 ): Promise<SavedFiles & { readonly version: number }> {
   const { directory } = volume;
   const { names, rdbListpacks, rdbVersion } = job;
-  const format = { rdbVersion, rdbListpacks, originVersion: volume.record.rdbVersion };
+  const present = await checkFiles(volume, job);
+  // A replica has loaded no files, so only its own show which Redis has run here.
+  const originVersion =
+    volume.record.rdbVersion ??
+    (await rdbVersionOf(directory, present.files, undefined)) ??
+    job.originVersion;
+  const format = { rdbVersion, rdbListpacks, originVersion };
   // All versions of Redis accept a snapshot as their append-only file, and convert it if they need to.
   const written = names.isAppendOnly ? [...new Set([names.snapshot, names.appendFile])] : [names.snapshot];
-  const freedBytes = (await checkFiles(volume, job)).own
+  const freedBytes = present.own
     .filter((name) => written.includes(name))
     .reduce((sum, name) => sum + statSync(join(directory, name)).size, 0);
   return volume.withStaging(async (staging) => {
     const paths = written.map((name) => join(staging, name));
     const dump = await job.openDump(format);
     const hash = await writeDump(dump, paths, freedBytes, job).finally(() => dump.close());
+    guardStaged(volume, names, staging, originVersion);
     const model = join(directory, entriesIn(directory, names)[0] ?? '.');
     for (const path of paths) await inheritAccess(path, model);
     // A file can have been copied into place meanwhile.
@@ -48,7 +56,12 @@ export async function saveFiles(
     // After a crash in between, neither the old files nor the new ones count as changed, and neither is overwritten.
     const staged = written.map((name) => ({ name, hash, stamp: '' }));
     const isWriteBack = before.every(({ name }) => own.includes(name));
-    volume.updateRecord({ files: [...before, ...staged], isWriteBack, version: null });
+    volume.updateRecord({
+      files: [...before, ...staged],
+      isWriteBack,
+      version: null,
+      rdbVersion: originVersion,
+    });
     const replaced = entriesIn(directory, names).filter((name) => !own.includes(name));
     const archive = replaced.length === 0 ? null : archiveFiles(volume, replaced);
     // Freeing the blocks of a large file would stall the event loop.
@@ -79,7 +92,8 @@ async function checkFiles(
   if (changed.length > 0 && !choices.includes(choice))
     throw invalid(
       `Redis has changed ${changed.join(', ')} since kvraft last loaded or wrote its files, so they can be newer than kvraft's data. ` +
-        `To load them, restart kvraft. To replace them, stop Redis, and run kvraft redis-server --write-back --use-data ${choice}`,
+        `To load them, restart kvraft. To start Redis on them, stop kvraft, and run kvraft redis-server --write-back --use-data ${OUTDATED} first. ` +
+        `To replace them, stop Redis, and run kvraft redis-server --write-back --use-data ${choice}`,
     );
   const redis = redisRunningIn(volume.directory);
   if (redis !== null && !choices.includes(choice))
@@ -98,9 +112,9 @@ async function checkFiles(
 export function archiveFiles(volume: Volume, names: readonly string[]): string {
   const archive = volume.newArchive();
   try {
-    moveAll(names, volume.directory, archive);
+    moveUnderGuard(names, volume.directory, archive, (moved) => moveAll(moved, volume.directory, archive));
   } catch (error) {
-    rmdirSync(archive);
+    if (readdirSync(archive).length === 0) rmdirSync(archive);
     throw error;
   }
   return archive;

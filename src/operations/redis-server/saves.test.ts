@@ -13,6 +13,7 @@ import { SECRET_FILE } from '../config/new-config.ts';
 import { planLoad } from './first-load.ts';
 import { fingerprintsOf } from './redis-files.ts';
 import { Saves } from './saves.ts';
+import { isGuarded } from './start-guard.ts';
 import { translate } from './translate.ts';
 import { Volume } from './volume.ts';
 
@@ -29,13 +30,18 @@ async function stage(t: TestContext, ...flags: string[]) {
     writeFileSync(join(directory, 'kvraft', 'single-server', name), '');
   writeFileSync(join(directory, 'dump.rdb'), 'original');
   const [volume, translation] = [new Volume(directory), translate(flags, directory, false)];
-  volume.recordSync({ files: await fingerprintsOf(directory, translation.files), version: 0 });
+  volume.recordSync({
+    files: await fingerprintsOf(directory, translation.files),
+    version: 0,
+    rdbVersion: '10',
+  });
   const state = {
     nowMs: 0,
     version: 0,
     freeBytes: Infinity,
     openingMs: 0,
     openDumps: 0,
+    hasQuorum: true,
     onChunk: ignore,
     onTimer: ignore,
   };
@@ -54,7 +60,7 @@ async function stage(t: TestContext, ...flags: string[]) {
       return { version: state.version, totals, next, close: () => void state.openDumps-- } as StateDump;
     },
     disk: () => ({ freeBytes: state.freeBytes, reserveBytes: 10, stateBytes: 0 }),
-    catchUp: () => Promise.resolve(true),
+    catchUp: () => Promise.resolve(state.hasQuorum),
     traffic: () => 0,
     drainClients: () => Promise.resolve(),
     admitClients: ignore,
@@ -66,6 +72,7 @@ async function stage(t: TestContext, ...flags: string[]) {
   const read = (...path: string[]): string => readFileSync(join(directory, ...path), 'utf8');
   return {
     ...{ state, saves, volume, logger, read },
+    isGuarded: () => isGuarded(directory, translation.files),
     pass: async (durationMs: number): Promise<string> => {
       state.nowMs += durationMs;
       state.onTimer();
@@ -170,6 +177,69 @@ test('a file that is copied into place during a save is not overwritten', async 
   state.onChunk = () => writeFileSync(join(volume.directory, 'dump.rdb'), 'backup');
   assert.match(await saves.save('save'), /has changed dump\.rdb/);
   assert.equal(read('dump.rdb'), 'backup');
+});
+
+const WRITE_BACK = { isAppendOnly: false, choices: [] };
+const REPLICA = ['--replicaof', 'primary', '6379'];
+
+/** The steps follow one write. `alone` makes the server lose its quorum. */
+const STOPS: readonly (readonly [server: string, steps: string, canRedisStart: boolean])[] = [
+  ['single server', 'stop', true],
+  ['single server', 'stop expire', true],
+  ['single server', 'save nosave', true],
+  ['single server', 'nosave', false],
+  ['single server', 'fill-disk stop', false],
+  ['single server', 'write-back write nosave', false],
+  ['member', 'stop', true],
+  ['member', 'save nosave', false],
+  ['member', 'save alone stop', false],
+  ['member', 'write-back alone stop', true],
+  ['member', 'write-back write alone stop', false],
+  ['replica', 'nosave', false],
+  ['replica', 'write-back write alone nosave', true],
+];
+
+for (const [server, steps, canRedisStart] of STOPS)
+  test(`Redis ${canRedisStart ? 'can' : 'cannot'} start after these steps of a ${server}: ${steps}`, async (t) => {
+    const { state, saves, volume, ...rest } = await stage(t, ...(server === 'replica' ? REPLICA : []));
+    if (server !== 'single server') volume.updateMember({ stage: 'member' });
+    const actions: Record<string, () => unknown> = {
+      write: () => state.version++,
+      expire: () => state.version++,
+      alone: () => (state.hasQuorum = false),
+      'fill-disk': () => (state.freeBytes = 0),
+      save: () => saves.save('save'),
+      'write-back': () => saves.writeBack(WRITE_BACK),
+      stop: () => saves.leave('default'),
+      nosave: () => saves.leave('nosave'),
+    };
+    for (const step of ['write', ...steps.split(' ')]) {
+      await actions[step]!();
+      assert.ok(rest.isGuarded());
+    }
+    saves.stopped();
+    assert.equal(rest.isGuarded(), !canRedisStart);
+  });
+
+test('Redis cannot start without the append-only file that its configuration expects', async (t) => {
+  const { state, saves, ...rest } = await stage(t, '--appendonly', 'yes');
+  state.version = 1;
+  saves.isAppendOnly = false;
+  await saves.leave('default');
+  saves.stopped();
+  assert.deepEqual([rest.read('dump.rdb'), rest.isGuarded()], ['version 1', true]);
+});
+
+test('a guard that cannot be written is a problem, until a retry succeeds', async (t) => {
+  const { saves, volume, logger, pass, ...rest } = await stage(t);
+  const path = join(volume.directory, 'appendonlydir');
+  rmSync(path, { recursive: true });
+  writeFileSync(path, '');
+  saves.guard();
+  assert.equal(logger.current.length, 1);
+  rmSync(path);
+  await pass(5_000);
+  assert.deepEqual([rest.isGuarded(), logger.current], [true, []]);
 });
 
 const skip = process.platform === 'win32';

@@ -20,6 +20,7 @@ import { SAVE_POLICIES } from './dump-writer.ts';
 import type { LoadProgress } from './load-progress.ts';
 import { entriesIn } from './redis-files.ts';
 import { saveFiles } from './save-files.ts';
+import { placeGuard, removeGuard } from './start-guard.ts';
 import type { Translation } from './translate.ts';
 import type { Volume } from './volume.ts';
 
@@ -35,6 +36,8 @@ const RETRY_MS = { first: 5_000, max: 600_000 } as const;
 const APPEND_ONLY_RULES: readonly SaveRule[] = [{ seconds: 3_600, changes: 1 }];
 /** A member waits this long for its cluster. That covers an election, and leaves a container's grace period for the save. */
 const CATCH_UP_MS_MAX = 3_000;
+
+const GUARD_RETRY_MS = 5_000;
 
 const NO_QUORUM =
   'this server cannot confirm that it has all writes, because it reaches no leader: start a majority of the voters, or stop this server and run kvraft redis-server --write-back';
@@ -102,6 +105,12 @@ export class Saves implements Snapshots {
   #isAppendOnly: boolean;
   #isStopping = false;
   #load: LoadProgress | undefined;
+  /** The time of the next attempt to guard the files. */
+  #guardAtMs = 0;
+  /** The version of the store at the last write-back of this run, or null. */
+  #writtenBackVersion: number | null = null;
+  /** True if the files had every acknowledged write once the stop had disconnected the clients. */
+  #isComplete = false;
 
   constructor(parts: SavesParts) {
     const { volume, translation, clock } = parts;
@@ -120,6 +129,7 @@ export class Saves implements Snapshots {
     this.#savedMs = clock.monotonicMs();
     this.lastSaveS = Math.floor(clock.wallMs() / 1_000);
     this.#timer = clock.setTimer(CHECK_EVERY_MS, this.#checkRules);
+    this.guard();
   }
 
   get rules(): readonly SaveRule[] {
@@ -151,6 +161,46 @@ export class Saves implements Snapshots {
     this.#load = undefined;
     this.#savedVersion = volume.record.version;
     this.#savedMs = clock.monotonicMs();
+    this.guard();
+  }
+
+  /** Keeps Redis from starting on the files, if the server has data and Redis would persist it. A failure stops no writes. */
+  guard(): void {
+    const { volume, translation, clock, logger } = this.#parts;
+    const { files, saveRules } = translation;
+    if (this.isLoading || !['alone', 'member'].includes(volume.member.stage)) return;
+    try {
+      if (saveRules.length > 0 || files.isAppendOnly) placeGuard(volume, files);
+      this.#guardAtMs = Infinity;
+      logger.succeeded('redis-guard');
+    } catch (error) {
+      this.#guardAtMs = clock.monotonicMs() + GUARD_RETRY_MS;
+      logger.failed('redis-guard', 'Redis can start on outdated files', { error: messageOf(error) });
+    }
+  }
+
+  /** Call this when the server has stopped. It lets Redis start again if its files are current. */
+  stopped(): void {
+    const { volume, translation, logger } = this.#parts;
+    try {
+      if (this.#canRedisStart()) removeGuard(volume.directory, translation.files, volume);
+    } catch (error) {
+      logger.warn({}, `Redis will refuse to start, because its files cannot be changed: ${messageOf(error)}`);
+    }
+  }
+
+  #canRedisStart(): boolean {
+    const { volume, translation, server } = this.#parts;
+    const { files, replication } = translation;
+    if (this.isLoading || volume.isMoved) return false;
+    // As a replica, Redis gets the later writes from its primary.
+    if (this.#writtenBackVersion !== null && replication.primary !== null) return true;
+    // Only a server without other members knows that it has missed nothing.
+    const savedVersion = volume.member.stage === 'alone' ? volume.record.version : this.#writtenBackVersion;
+    // With `appendonly yes`, Redis ignores a snapshot.
+    const isRead = (name: string): boolean => files.isAppendOnly !== (name === files.snapshot);
+    const hasFiles = server.version === 0 || entriesIn(volume.directory, files).some(isRead);
+    return hasFiles && (this.#isComplete || savedVersion === server.version);
   }
 
   get isBusy(): boolean {
@@ -257,15 +307,19 @@ export class Saves implements Snapshots {
     if (this.isLoading || mode === 'nosave' || (mode === 'default' && this.#appliedRules.length === 0))
       return true;
     // When all containers stop, the others are usually gone before the primary.
-    if (!(await this.#catchUp())) logger.warn({}, UNCONFIRMED);
+    const isConfirmed = await this.#catchUp();
+    if (!isConfirmed && this.#writtenBackVersion !== this.#parts.server.version) logger.warn({}, UNCONFIRMED);
     const exists = entriesIn(volume.directory, translation.files).includes(translation.files.snapshot);
     // Beside an append-only file, Redis's own snapshot can be of any age.
     const isOld = !exists || (this.#isAppendOnly && this.#rules.length > 0 && !volume.record.isWriteBack);
-    if (mode === 'default' && this.#changes === 0 && !isOld) return true;
-    return this.#request(mode === 'save' ? 'save' : 'stop', { isLast: true }).then(
-      () => true,
-      () => false,
-    );
+    const isSaved =
+      (mode === 'default' && this.#changes === 0 && !isOld) ||
+      (await this.#request(mode === 'save' ? 'save' : 'stop', { isLast: true }).then(
+        () => true,
+        () => false,
+      ));
+    this.#isComplete = isSaved && isConfirmed;
+    return isSaved;
   }
 
   /** Whether a dump depends on other servers, which can be gone for good. */
@@ -280,6 +334,7 @@ export class Saves implements Snapshots {
   readonly #checkRules = (): void => {
     const { clock } = this.#parts;
     const nowMs = clock.monotonicMs();
+    if (nowMs >= this.#guardAtMs) this.guard();
     const isDue = this.#appliedRules.some(
       ({ seconds, changes }) => this.#changes >= changes && nowMs - this.#savedMs >= 1_000 * seconds,
     );
@@ -341,7 +396,10 @@ export class Saves implements Snapshots {
         choices: request?.choices ?? [],
         rdbVersion: request?.rdbVersion ?? rdb.rdbVersion,
         rdbListpacks: request?.rdbListpacks ?? rdb.rdbListpacks,
+        originVersion: request?.originVersion,
       });
+      this.guard();
+      if (request !== undefined) this.#writtenBackVersion = version;
       this.#savedVersion = version;
       this.#savedMs = clock.monotonicMs();
       // A script that waits for its BGSAVE must not take an earlier save for it.

@@ -243,6 +243,7 @@ export async function startRun(parts: RunParts): Promise<Run> {
     saves?.stop();
     await server.stop();
     recordStop(volume, server, { stoppedAtMs, isNoSave }, logger);
+    saves?.stopped();
   };
   // The other members can reach a server only at its Redis port, so it cannot wait for them before it opens that.
   const isAlone = !isMember || plan !== null;
@@ -292,6 +293,7 @@ export async function startRun(parts: RunParts): Promise<Run> {
   const prepare = async (): Promise<void> => {
     await (plan?.file == null ? serveExisting() : loadFile(plan.file, plan));
     replicas.whenJoined(() => {
+      saves?.guard();
       if (settings.isMemoryOnly) warnOfDisk(volume, server, logger);
       warnOfOutputLimits(settings, server, logger);
     });

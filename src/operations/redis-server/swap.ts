@@ -19,6 +19,7 @@ import {
   type RedisUnit,
 } from './redis-unit.ts';
 import { checkRunningRedis } from './running-redis.ts';
+import { isGuarded } from './start-guard.ts';
 import { checkEnvironment, isRedisProcess } from './surroundings.ts';
 import { translate, type Translation } from './translate.ts';
 import { Volume } from './volume.ts';
@@ -140,10 +141,19 @@ const returnSteps = ({ name, dropInFile }: RedisUnit, translation: Translation, 
     async run() {
       rmSync(dropInFile);
       run('systemctl', 'daemon-reload');
-      outputOf('systemctl', 'reset-failed', name);
-      run('systemctl', starts ? 'restart' : 'stop', name);
-      if (starts && !(await becomesReady(name, () => isListening(translation), Infinity)))
-        throw failure(`neither kvraft nor Redis has started. The log ends with:\n${logOf(name)}`);
+      const changeUnit = async (): Promise<boolean> => {
+        outputOf('systemctl', 'reset-failed', name);
+        if (outputOf('systemctl', starts ? 'restart' : 'stop', name) === null) return false;
+        return !starts || becomesReady(name, () => isListening(translation), Infinity);
+      };
+      let isBack = await changeUnit();
+      // kvraft was killed after its load, or its stop could not save.
+      if (isGuarded(translation.directory, translation.files)) {
+        run('systemctl', 'stop', name);
+        run('kvraft', 'redis-server', '--dir', translation.directory, '--write-back');
+        isBack = await changeUnit();
+      }
+      if (!isBack) throw failure(`neither kvraft nor Redis has started. The log ends with:\n${logOf(name)}`);
     },
   },
 ];

@@ -33,6 +33,7 @@ import type { MemberRecord, MemberVolume } from '../../server/members/replicaof/
 import type { Invitation } from '../../server/members/replicaof/messages.ts';
 import type { Position } from './replicas/position.ts';
 import type { FileNames } from './settings.ts';
+import { fromStored, toStored } from './stored-record.ts';
 import { invalid } from './syntax.ts';
 
 /** Describes the last sync, which is a load or a save. */
@@ -171,15 +172,14 @@ export class Volume implements MemberVolume {
 
   /** Without a readable record, all of Redis's files count as changed. */
   get record(): SyncRecord {
-    return (
-      (this.#read('redis.json') as SyncRecord | null) ?? { files: [], version: null, isWriteBack: false }
-    );
+    const stored = this.#read('redis.json') as SyncRecord | null;
+    return stored === null ? { files: [], version: null, isWriteBack: false } : fromStored(stored);
   }
 
   updateRecord(fields: Partial<SyncRecord>): void {
-    const before = this.record;
-    const text = JSON.stringify({ ...before, ...fields });
-    if (text !== JSON.stringify(before)) replaceFile(this.#path('redis.json'), `${text}\n`, PRIVATE_FILE);
+    const text = JSON.stringify(toStored({ ...this.record, ...fields }));
+    if (text !== JSON.stringify(this.#read('redis.json')))
+      replaceFile(this.#path('redis.json'), `${text}\n`, PRIVATE_FILE);
   }
 
   /** Records files that are in place now. */

@@ -118,6 +118,21 @@ const actionOf = ({ kind, server }: MemberChange): AuditedAction => ({
 const peer = <Request, Response, Host = Member>(row: PeerRow<Host, Request, Response>) => row;
 const client = <Request, Response>(row: ClientRow<AdminHost, Request, Response>) => row;
 
+const writeBackShape: Shape<WriteBackRequest> = fields({
+  isAppendOnly: flag,
+  choices: list(text, CHOICES_MAX),
+  rdbVersion: optional(oneOf(...WRITTEN_VERSIONS)),
+  originVersion: optional(text),
+  rdbListpacks: optional(oneOf('padded', 'compact')),
+});
+
+async function writeBack({ snapshots }: AdminHost, request: WriteBackRequest): Promise<SavedFiles> {
+  const saved = snapshots()?.writeBack(request);
+  if (saved === undefined)
+    throw invalid('this server does not serve the ports of a redis.conf, or is still starting');
+  return saved;
+}
+
 /** One attempt at a change. Under the primary-backup engine the response is the status, as for an unknown request. */
 const changeAtLeader = <Request>(shape: Shape<Request>, changeOf: (request: Request) => MemberChange) =>
   peer<Request, Partial<ChangeAnswer>>({
@@ -253,6 +268,14 @@ export const adminRequests = {
           (settlement) => ({ refusal: '', settlement }),
           (error: unknown) => ({ refusal: messageOf(error) }),
         ) ?? { refusal: 'this server does not serve the ports of a redis.conf, or is still starting' },
+  }),
+  /** The part of a write-back that the other members do. */
+  'redis-write-back': peer<WriteBackRequest, Partial<SavedFiles> & { readonly failure?: string }, AdminHost>({
+    needs: 'secret',
+    shape: writeBackShape,
+    audit: () => ({ action: 'save', target: '', allowed: true }),
+    handle: (host, request) =>
+      writeBack(host, request).catch((error: unknown) => ({ failure: messageOf(error) })),
   }),
   survivor: peer({ needs: 'secret', shape: none, handle: ({ survivor }: AdminHost) => survivor() }),
   verify: peer({
@@ -497,19 +520,9 @@ export const adminRequests = {
   }),
   'write-back': client<WriteBackRequest, SavedFiles>({
     needs: 'manage',
-    shape: fields({
-      isAppendOnly: flag,
-      choices: list(text, CHOICES_MAX),
-      rdbVersion: optional(oneOf(...WRITTEN_VERSIONS)),
-      rdbListpacks: optional(oneOf('padded', 'compact')),
-    }),
+    shape: writeBackShape,
     audit: () => ({ action: 'save', target: '' }),
-    handle({ snapshots }, request) {
-      const saved = snapshots()?.writeBack(request);
-      if (saved === undefined)
-        throw invalid('this server does not serve the ports of a redis.conf, or is still starting');
-      return saved;
-    },
+    handle: writeBack,
   }),
   /**
    * Performs only the permission check and writes its audit record, for etcd methods that do their own checks or have

@@ -167,6 +167,7 @@ const examples: Record<PeerRequestName, object> = {
   'redis-settings': {},
   standing: {},
   settle: { conflict: 'another', loadsFiles: false },
+  'redis-write-back': { isAppendOnly: false, choices: [] },
   survivor: {},
   verify: { restart: false },
   recover: { clusterId: 'another' },

@@ -124,11 +124,15 @@ test('--redis reports a stop at which Redis does not save', { skip }, async () =
   await startDebianRedis(machine, 'secret');
   await machine.run('echo shutdown-on-sigterm nosave >> /etc/redis/redis.conf');
   assert.match((await machine.try(SWAP)).stderr, /nothing was changed: .*shutdown-on-sigterm/);
-  // Redis ignores this signal, as it does SIGTERM while its save fails.
+  // Redis ignores this signal, as it does SIGTERM while its save fails. So does kvraft, which is killed once it has guarded the files.
   await machine.run(`sed -i '$d' /etc/redis/redis.conf; mkdir /etc/systemd/system/redis-server.service.d
-    printf '[Service]\\nKillSignal=SIGHUP\\nTimeoutStopSec=1\\n' > /etc/systemd/system/redis-server.service.d/stop.conf`);
+    printf '[Service]\\nKillSignal=SIGHUP\\nTimeoutStopSec=10\\n' > /etc/systemd/system/redis-server.service.d/stop.conf`);
   assert.match((await machine.try(SWAP)).stderr, /Redis has not saved at its stop[^]*runs Redis again/);
   assert.equal(await programOf(machine), 'Redis');
+  assert.match(
+    await machine.run('journalctl --unit redis-server; cat /var/log/redis/*'),
+    /run kvraft redis-server --write-back/,
+  );
 });
 
 test("a configuration's own data is moved or refused, and its secret stays", { skip }, async () => {
