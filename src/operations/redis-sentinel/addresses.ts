@@ -51,6 +51,18 @@ export class Addresses {
     return this.#entries.get(nameOf(endpoint))?.resolved ?? [];
   }
 
+  /** Whether the addresses of a name are from an earlier lookup, because the last one has failed. */
+  isStale(endpoint: Endpoint): boolean {
+    return (this.#entries.get(nameOf(endpoint))?.failure ?? '') !== '';
+  }
+
+  /** Takes an address at which another service responds from the names that no longer resolve. */
+  disown(address: string): void {
+    for (const entry of this.#entries.values())
+      if (this.isStale(entry.endpoint))
+        entry.resolved = entry.resolved.filter((each) => nameOf(each) !== address);
+  }
+
   /** Returns a host name that stands for this address alone, if there is one. Those that the servers announce come first. */
   named(address: Endpoint): Endpoint {
     const isName = ({ endpoint, resolved }: Entry): boolean =>

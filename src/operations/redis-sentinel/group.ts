@@ -1,7 +1,9 @@
 /** Follows the servers under one master name, and announces their changes. */
+import { isIP } from 'node:net';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { ReasonLog } from '../../base/reason-log.ts';
+import { pause } from '../../base/retry.ts';
 import type { RedisSocket } from '../../migration/redis/redis-socket.ts';
 import type { Endpoint } from '../../server/protocols/redis/cluster-view.ts';
 import { nameOf } from '../../server/protocols/redis/sentinel/addresses.ts';
@@ -9,15 +11,17 @@ import { SentinelEvent, type Subject } from '../../server/protocols/redis/sentin
 import { SILENT_MS_MIN, Switches } from '../../server/protocols/redis/sentinel/switches.ts';
 import type { Failure } from '../redis-server/outgoing.ts';
 import { Addresses } from './addresses.ts';
-import { choose, type Choice, type Observation } from './choice.ts';
+import { choose, isSameServer, NO_IDENTITY, type Choice, type Observation } from './choice.ts';
 import type { GroupConfig } from './config.ts';
-import type { GroupHint } from './hints.ts';
+import { identityIn, type GroupHint } from './hints.ts';
 import { Link, type Dial } from './link.ts';
 import { Probe } from './probe.ts';
 
 const PROBE_EVERY_MS = 500;
 /** For this long after the master has failed, the servers are probed at every tick. */
 const HURRY_MS = 10_000;
+/** A client waits this long for another look at the address of a master that is down. */
+const RECHECK_MS_MAX = 50;
 export const TIMEOUT_MS = 2_000;
 /** While there is a master, an address that no member has named or responded at for this long is forgotten. */
 export const FORGET_MS = 60_000;
@@ -49,6 +53,8 @@ function adviceFor({ kind, message }: Failure): string {
   return message.startsWith('NOPERM') ? '; the user of sentinel auth-user needs this command' : '';
 }
 
+const isVacant = ({ report, isRefused }: Probe): boolean => report === null && !isRefused;
+
 /** Servers are identified by `ip:port`. Times are monotonic. */
 export class Group {
   readonly config: GroupConfig;
@@ -59,11 +65,12 @@ export class Group {
   readonly #reasons = new ReasonLog(nodeClock);
   #replicas = new Map<string, Replica>();
   #choice: Choice;
-  /** The last master that the members have named. Null before the first. */
+  /** The last master that the members have named. Null before the first, and once another service has its address. */
   #master: Endpoint | null = null;
   /** The master as clients last got it. Null until this Sentinel has clients. */
   #announced: Endpoint | null = null;
   #isMasterDown = false;
+  #isMasterForeign = false;
   /** When the members last named a master, when that also responded, and when it last did not. */
   #namedMs = nodeClock.monotonicMs();
   #healthyMs = nodeClock.monotonicMs();
@@ -74,7 +81,7 @@ export class Group {
     this.config = config;
     this.#context = context;
     this.#switches = new Switches(context.deliver);
-    this.#choice = { cluster: hint?.cluster ?? '', members: [], master: null };
+    this.#choice = { identity: identityIn(hint), members: [], master: null };
     this.#addresses = new Addresses([config.monitored, ...config.replicas], ({ host }, failure) => {
       this.#logFailure(host, failure && `cannot resolve ${host}: ${failure}`);
       this.#update();
@@ -101,6 +108,11 @@ export class Group {
     return this.#isMasterDown;
   }
 
+  /** Whether other services have all addresses, so that `master` is one of theirs. */
+  get isMasterForeign(): boolean {
+    return this.#isMasterForeign;
+  }
+
   /** The master's address for clients. Until a server names one, this is the monitored address. */
   get master(): Endpoint {
     return this.forClients(this.masterAddress);
@@ -122,7 +134,10 @@ export class Group {
 
   get hint(): GroupHint {
     const { monitored } = this.config;
-    return { monitored: nameOf(monitored), cluster: this.#choice.cluster, servers: this.#addresses.learned };
+    const { identity } = this.#choice;
+    // Redis has at least a replication id and a run id.
+    const [cluster = ''] = identity.ids.length === 1 ? identity.ids : [];
+    return { monitored: nameOf(monitored), cluster, identity, servers: this.#addresses.learned };
   }
 
   /** An address in the form that `announce-hostnames` asks for. */
@@ -164,9 +179,17 @@ export class Group {
     for (const [address, probe] of this.#probes) if (probe.isDue(0)) void this.#ask(address, probe);
   }
 
-  /** Forgets the servers that are not members now. */
+  /** Another service can have taken the address of a master that is down since the last probe. Call this before naming it. */
+  async recheck(): Promise<void> {
+    const [address, probe] = [nameOf(this.masterAddress), this.masterProbe];
+    if (probe?.report === null && probe.isDue(0))
+      await Promise.race([this.#ask(address, probe), pause(RECHECK_MS_MAX)]);
+  }
+
+  /** Forgets the servers that are not members now. Without any, it forgets its cluster too. */
   reset(): void {
     const resetMs = nodeClock.monotonicMs();
+    if (this.#choice.members.length === 0) this.#choice = { ...this.#choice, identity: NO_IDENTITY };
     this.#update();
     if (this.hasMaster) this.#addresses.forget(resetMs);
     for (const [address, { isDown }] of this.#replicas) if (isDown) this.#replicas.delete(address);
@@ -212,32 +235,62 @@ export class Group {
     if (this.#isClosed) return;
     const observations = this.#observe();
     const listed = observations.flatMap(({ report }) => [report.master ?? [], report.replicas].flat());
-    this.#choice = choose(
+    const { identity } = this.#choice;
+    const choice = choose(
       observations,
       new Set(listed.flatMap((endpoint) => this.#addresses.resolvedOf(endpoint).map(nameOf))),
-      this.#choice.cluster,
+      identity,
       nameOf(this.masterAddress),
     );
+    // The server that responds first must not decide.
+    this.#choice = this.hasResults ? choice : { ...choice, identity };
+    const strangers = observations.filter(
+      (each) => !choice.members.some((member) => isSameServer(member, each)),
+    );
+    for (const { address } of strangers) this.#addresses.disown(address);
+    this.#reportStrangers(strangers);
     this.#learn(observations);
     this.#matchProbes();
-    this.#updateMaster(observations);
-    this.#updateReplicas(observations);
+    this.#updateMaster(strangers);
+    this.#updateReplicas();
   }
 
   #observe(): Observation[] {
-    const monitored = this.#addresses.resolvedOf(this.config.monitored).map(nameOf);
+    const { monitored, replicas } = this.config;
     return [...this.#probes].flatMap(([address, { report }]) => {
       if (report === null) return [];
       const [master] = report.master === null ? [] : this.#addresses.resolvedOf(report.master);
       const follows = master === undefined ? null : nameOf(master);
-      return { address, report, follows, isMonitored: monitored.includes(address) };
+      // A name that no longer resolves vouches only for the process that it has led to.
+      const isMember = this.#choice.members.some((member) => member.report.runId === report.runId);
+      const isAt = (endpoint: Endpoint): boolean =>
+        this.#addresses.resolvedOf(endpoint).map(nameOf).includes(address) &&
+        (isMember || !this.#addresses.isStale(endpoint));
+      const isConfigured = [monitored, ...replicas].some(isAt);
+      return { address, report, follows, isMonitored: isAt(monitored), isConfigured };
     });
   }
 
-  /** Without a master, any server can lead to one. With one, a former address must not lead to another cluster. */
+  #reportStrangers(strangers: readonly Observation[]): void {
+    const { members, identity } = this.#choice;
+    const addresses =
+      members.length === 0 && identity.ids.length > 0 ? strangers.map(({ address }) => address) : [];
+    this.#logFailure(
+      'strangers',
+      addresses.length === 0 || !this.hasResults
+        ? ''
+        : `no server of ${this.config.name} responds, and those at ${addresses.sort().join(', ')} belong to another cluster; if that has replaced it, monitor the address of its master, or send SENTINEL RESET`,
+    );
+  }
+
+  /** Without a master, a server outside the cluster can lead to one, but only if the configuration vouches for it. */
   #learn(observations: readonly Observation[]): void {
-    const { members, cluster } = this.#choice;
-    for (const { report } of this.hasMaster && cluster !== '' ? members : observations)
+    const { members, identity } = this.#choice;
+    const isGuide = ({ isConfigured, isMonitored }: Observation): boolean =>
+      identity.ids.length === 0
+        ? isConfigured
+        : !this.hasMaster && isMonitored && isIP(this.config.monitored.host) === 0;
+    for (const { report } of [...members, ...observations.filter(isGuide)])
       for (const endpoint of [report.master ?? [], report.replicas].flat()) this.#addresses.learn(endpoint);
     // A master does not list itself, and the monitored name can move to another server.
     for (const { address } of members) this.#addresses.learn((this.#probes.get(address) as Probe).endpoint);
@@ -261,21 +314,31 @@ export class Group {
     }
   }
 
-  #updateMaster(observations: readonly Observation[]): void {
+  #updateMaster(strangers: readonly Observation[]): void {
     const nowMs = nodeClock.monotonicMs();
     const former = nameOf(this.masterAddress);
     const { members, master } = this.#choice;
-    const isAtFormer = ({ address }: Observation): boolean => address === former;
-    // During an election, clients must not reach an empty server that has taken the last master's address.
-    const isTaken = observations.find(isAtFormer)?.report.isMaster === true && !members.some(isAtFormer);
-    const next = master ?? (isTaken ? members[0]?.address : undefined);
-    this.#master = this.#probes.get(next ?? '')?.endpoint ?? this.#master;
+    const monitored = this.#addresses.resolvedOf(this.config.monitored).map(nameOf);
+    const isRefused = (address: string): boolean => this.#probes.get(address)?.isRefused === true;
+    // If the monitored server refuses too, the Sentinel's own password is more likely to be wrong.
+    const isTaken = (address: string): boolean =>
+      strangers.some((each) => each.address === address) ||
+      (isRefused(address) && !monitored.some(isRefused));
+    if (master !== null) this.#master = this.#probes.get(master)?.endpoint ?? this.#master;
+    else if (isTaken(former)) {
+      // Without a leader, clients must not reach an empty server or another service that has the last master's address.
+      const vacant = monitored.some(isTaken) ? [...this.#probes.values()].find(isVacant) : undefined;
+      this.#master = (this.#probes.get(members[0]?.address ?? '') ?? vacant)?.endpoint ?? null;
+    }
+    this.#isMasterForeign =
+      master === null && this.#choice.identity.ids.length > 0 && isTaken(nameOf(this.masterAddress));
     if (master !== null) this.#namedMs = nowMs;
     if (this.#isHealthy()) this.#healthyMs = nowMs;
     else this.#unhealthyMs = nowMs;
     if (this.#announced === null) return;
-    if (nameOf(this.master) !== nameOf(this.#announced)) this.#announceSwitch(former, this.#announced);
-    const isDown = nowMs - this.#namedMs >= this.config.downAfterMs;
+    if (!this.#isMasterForeign && nameOf(this.master) !== nameOf(this.#announced))
+      this.#announceSwitch(former, this.#announced);
+    const isDown = this.#isMasterForeign || nowMs - this.#namedMs >= this.config.downAfterMs;
     if (isDown === this.#isMasterDown) return;
     this.#isMasterDown = isDown;
     this.announce(isDown ? '+sdown' : '-sdown', 'master', { data: this.master, sentinel: null });
@@ -292,28 +355,23 @@ export class Group {
     const event = SentinelEvent.switchMaster(this.config.name, from, { data: this.master, sentinel: null });
     this.#switches.publish(former, event, nodeClock.monotonicMs());
     this.#context.onEvent(this, event);
-    if (probe !== undefined && former !== nameOf(this.masterAddress)) {
+    const isMember = this.#choice.members.some(({ address }) => address === former);
+    if (probe !== undefined && former !== nameOf(this.masterAddress) && (isMember || isVacant(probe))) {
       this.#replicas.set(former, { endpoint: announced, probe, isDown: probe.report === null });
       this.announce('+slave', 'slave', from);
     }
   }
 
-  /** The replicas are the other members, and those that were members until they stopped responding. */
-  #updateReplicas(observations: readonly Observation[]): void {
+  /** The replicas are the other members, and those that were members until they stopped responding, unless another server has their address. */
+  #updateReplicas(): void {
     const before = this.#replicas;
     this.#replicas = new Map();
     const members = new Set(this.#choice.members.map(({ address }) => address));
     for (const [address, probe] of this.#probes) {
       const known = before.get(address);
       const { report } = probe;
-      const isAlias = observations.some(
-        (other) =>
-          other.address !== address &&
-          members.has(other.address) &&
-          other.report.runId === (report?.runId || null),
-      );
       if (address === nameOf(this.masterAddress)) continue;
-      if (!members.has(address) && (known === undefined || isAlias)) continue;
+      if (!members.has(address) && (known === undefined || !isVacant(probe))) continue;
       // A member without a leader cannot serve reads. During an election none can, and clients should keep their connections.
       const isCutOff = report?.cluster !== '' && report?.isLinkUp === false;
       const isDown =

@@ -1,4 +1,4 @@
-/** The file in which a Sentinel remembers its id and where it has seen servers. It works without one, and trusts only what they say. */
+/** The file in which a Sentinel remembers its id, the identity of its clusters, and where it has seen their servers. It works without one. */
 import { lstatSync, readFileSync } from 'node:fs';
 import type { Logger } from '../../base/logger.ts';
 import { orNull } from '../../base/or-null.ts';
@@ -6,11 +6,14 @@ import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { messageOf } from '../../common/errors.ts';
 import type { Endpoint } from '../../server/protocols/redis/cluster-view.ts';
+import { NO_IDENTITY, type Identity } from './choice.ts';
 
 export interface GroupHint {
   /** The address of `sentinel monitor`. */
   readonly monitored: string;
+  /** The id of a kvraft cluster, or an empty string. Release 6 knows only this. */
   readonly cluster: string;
+  readonly identity?: Identity;
   readonly servers: readonly Endpoint[];
 }
 
@@ -23,10 +26,14 @@ export interface Hints {
 const isValid = ({ id, groups }: Hints): boolean =>
   /^[!-~]{40}$/.test(id) &&
   groups.every(
-    ([, { cluster, servers }]) =>
-      typeof cluster === 'string' &&
+    ([, { cluster, identity = NO_IDENTITY, servers }]) =>
+      [cluster, ...identity.ids, ...identity.earlier].every((each) => typeof each === 'string') &&
+      [identity.ids, identity.earlier].every(Array.isArray) &&
       servers.every(({ host, port }) => typeof host === 'string' && Number.isInteger(port)),
   );
+
+export const identityIn = (hint: GroupHint | undefined): Identity =>
+  hint?.identity ?? (hint?.cluster ? { ids: [hint.cluster], earlier: [] } : NO_IDENTITY);
 
 export class HintFile {
   readonly #path: string;
@@ -58,7 +65,7 @@ export class HintFile {
       if (!this.#hasFailed)
         this.#logger.info(
           {},
-          `after a restart, this Sentinel will know only the configured servers, because it cannot write to dir: ${messageOf(error)}`,
+          `after a restart, this Sentinel will know only the configured servers, and not which cluster is its own, because it cannot write to dir: ${messageOf(error)}`,
         );
       this.#hasFailed = true;
     }

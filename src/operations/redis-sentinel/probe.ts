@@ -31,6 +31,11 @@ export class Probe {
     return this.report !== null || this.failure !== null;
   }
 
+  /** Whether something responds there, but refuses the login or the request. */
+  get isRefused(): boolean {
+    return this.failure?.kind === 'reply';
+  }
+
   /** How long the current request has been in flight. */
   get silentMs(): number {
     return this.#isAsking ? nodeClock.monotonicMs() - this.#askedMs : 0;

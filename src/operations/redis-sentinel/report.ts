@@ -6,6 +6,10 @@ export interface Report {
   readonly runId: string;
   /** The id of its kvraft cluster. Empty for Redis, whose replication id changes at each failover. */
   readonly cluster: string;
+  /** What it shares with the other servers of its cluster: that id, or the current and the previous replication id of Redis. */
+  readonly ids: readonly string[];
+  /** The ids of the kvraft clusters that its own has replaced, by a recovery or a load. */
+  readonly formerIds: readonly string[];
   readonly isMaster: boolean;
   /** The master that a replica names. */
   readonly master: Endpoint | null;
@@ -27,9 +31,13 @@ export function parseReport(info: string): Report | null {
   const fields = new Map(Array.from(info.matchAll(/^(\w+):(.*)$/gm), ([, name, value]) => [name, value]));
   const role = fields.get('role');
   if (role !== 'master' && role !== 'slave') return null;
+  // Redis reports zeros for an id that it does not have.
+  const idsIn = (name: string): string[] => fields.get(name)?.match(/(?!0+\b)\b\w{40}\b/g) ?? [];
   return {
     runId: fields.get('run_id') ?? '',
     cluster: fields.get('server_name') === 'kvraft' ? (fields.get('master_replid') ?? '') : '',
+    ids: [...idsIn('master_replid'), ...idsIn('master_replid2')],
+    formerIds: idsIn('kvraft_former_replids'),
     isMaster: role === 'master',
     master: endpointOf(fields.get('master_host'), fields.get('master_port'))[0] ?? null,
     isLinkUp: fields.get('master_link_status') === 'up',

@@ -111,9 +111,21 @@ async function failOver({ group }: Monitored): Promise<Reply> {
   }
 }
 
-function masterAddress({ sentinel, args: [name = ''] }: Call): Reply {
-  const master = sentinel.monitored.get(name)?.group.master;
-  return master === undefined ? NULL_ARRAY : [master.host, String(master.port)];
+/** Replies at once while the master responds. */
+function rechecked(all: readonly Monitored[], reply: () => Reply): Reply | Promise<Reply> {
+  const doubted = all.filter(({ group }) => group.masterProbe?.report === null);
+  return doubted.length === 0
+    ? reply()
+    : Promise.all(doubted.map(({ group }) => group.recheck())).then(reply);
+}
+
+function masterAddress({ sentinel, args: [name = ''] }: Call): Reply | Promise<Reply> {
+  const found = sentinel.monitored.get(name);
+  if (found === undefined) return NULL_ARRAY;
+  const { group } = found;
+  return rechecked([found], () =>
+    group.isMasterForeign ? NULL_ARRAY : [group.master.host, String(group.master.port)],
+  );
 }
 
 function reset({ sentinel, args }: Call): Reply {
@@ -225,7 +237,15 @@ const ofMaster = (arity: number, run: (found: Monitored, call: Call) => Reply | 
   },
 ];
 
-const masters: Command = [2, ({ sentinel }) => Array.from(sentinel.monitored.values(), describeMaster)];
+const oneMaster = ofMaster(3, (found) => rechecked([found], () => describeMaster(found)));
+
+const masters: Command = [
+  2,
+  ({ sentinel }) => {
+    const all = [...sentinel.monitored.values()];
+    return rechecked(all, () => all.map(describeMaster));
+  },
+];
 
 /** Never agrees and never votes, so that real Sentinels cannot count this one towards a failover. */
 const isMasterDown: Command = [6, () => [0, '*', 0]];
@@ -238,8 +258,8 @@ export const sentinelCommands: Commands = {
   'sentinel|get-primary-addr-by-name': [3, masterAddress],
   'sentinel|masters': masters,
   'sentinel|primaries': masters,
-  'sentinel|master': ofMaster(3, describeMaster),
-  'sentinel|primary': ofMaster(3, describeMaster),
+  'sentinel|master': oneMaster,
+  'sentinel|primary': oneMaster,
   'sentinel|replicas': ofMaster(3, describeReplicas),
   'sentinel|slaves': ofMaster(3, describeReplicas),
   'sentinel|sentinels': ofMaster(3, ({ group, peers }) => peers.all.map((peer) => describePeer(group, peer))),

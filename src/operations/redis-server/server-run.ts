@@ -228,7 +228,7 @@ export async function startRun(parts: RunParts): Promise<Run> {
   const whyClosed = (hasUsers: boolean): string =>
     phase === 'starting' || !hasUsers || volume.member.stage === 'joining' ? LOADING : '';
   const { server, replicas, plan, isMember } = await startServer(parts, ports, whyClosed);
-  const settings = { ...ports, replication: replicas };
+  const settings = { ...ports, replication: replicas, replacedClusters: () => volume.member.replaces };
   let saves: Saves | null = null;
   let isNoSave = false;
   const onShutdown = (mode: SaveAtStop): void => {

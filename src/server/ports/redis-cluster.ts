@@ -46,7 +46,11 @@ const progressOf = (row: StatusRow): PeerProgress | null =>
     : null;
 
 /** What a Redis or Sentinel listener needs to know about its server and the cluster. Throws `INVALID_CONFIG`. */
-export function redisCluster(listener: ListenerConfig, context: ListenerContext): RedisCluster {
+export function redisCluster(
+  listener: ListenerConfig,
+  context: ListenerContext,
+  replacedClusters?: () => readonly string[],
+): RedisCluster {
   const { config, directory, own, replicator, admin } = context;
   const members = new Members(context);
   const address: RedisAddress = { id: own.id, host: own.hostname, port: listener.port };
@@ -78,7 +82,7 @@ export function redisCluster(listener: ListenerConfig, context: ListenerContext)
     progress: () => ({ term: replicator.node.term, appliedIndex: context.measured().store.position.index }),
     quorum: () => majorityOf(context.status().voters.length),
     replicaSet: members,
-    info: processInfo(context),
+    info: processInfo(context, replacedClusters),
     parameters: processParameters(listener.port, context),
     askAll(request, done) {
       const servers = [...new Set([own.id, ...directory.servers.map(({ id }) => id)])];

@@ -36,15 +36,11 @@ function cpuInfo(): Fields {
   };
 }
 
-/** Returns a function that gives the fields of a section of INFO. */
-export function processInfo({
-  own,
-  config,
-  clock,
-  admin,
-  replicator,
-  status,
-}: ListenerContext): (section: string) => Fields {
+/** Returns a function that gives the fields of a section of INFO. See `RedisSettings` for `replacedClusters`. */
+export function processInfo(
+  { own, config, clock, admin, replicator, status, measured }: ListenerContext,
+  replacedClusters: () => readonly string[] = () => [],
+): (section: string) => Fields {
   const startedMs = clock.monotonicMs();
   const fixed = {
     ...{ kvraft_version: programVersion, kvraft_server_id: own.id, process_id: process.pid },
@@ -61,7 +57,14 @@ export function processInfo({
       const { refusal, walBytesOnDisk } = status();
       return { aof_last_write_status: refusal === '' ? 'ok' : 'err', aof_current_size: walBytesOnDisk };
     },
-    Replication: () => ({ master_replid: idOf(replicator.status().clusterId) }),
+    Replication() {
+      const former = [...new Set([...replacedClusters(), ...measured().replica.formerClusterIds])];
+      return {
+        master_replid: idOf(replicator.status().clusterId),
+        // A Sentinel recognizes the successor of its cluster by these.
+        ...(former.length > 0 && { kvraft_former_replids: former.map(idOf).join() }),
+      };
+    },
     CPU: cpuInfo,
   };
   return (section) => sections[section]?.() ?? {};

@@ -135,7 +135,14 @@ export class RedisPorts implements Listener {
     const { service, clock, logger, admission } = this.#context;
     const { acl, isProtected, replication } = this.#settings;
     const { snapshots } = this.#parts;
-    const cluster = { ...redisCluster({ protocol: 'redis', port: address.port }, this.#context), acl };
+    const cluster = {
+      ...redisCluster(
+        { protocol: 'redis', port: address.port },
+        this.#context,
+        this.#settings.replacedClusters,
+      ),
+      acl,
+    };
     const refuseRemote = (peer: Peer): Buffer | null =>
       isLoopback(peer.address) || !needsNoPassword(acl, service.gate.access) ? null : PROTECTED;
     const listener = new RedisListener({

@@ -48,6 +48,8 @@ export interface RedisSettings {
   readonly tuning: ReadonlyMap<string, string>;
   readonly process: Fields;
   readonly replication: Replication;
+  /** The ids of the clusters that this server's has replaced other than by a recovery, as by a load. */
+  readonly replacedClusters?: () => readonly string[];
 }
 
 export function applyLocalSettings({ tuning, slowLog }: RedisSettings, service: Service): void {
