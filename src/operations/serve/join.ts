@@ -5,13 +5,13 @@ import { refuseMovedData } from '../../server/members/moved-data.ts';
 import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { parseAddress, type ServerAddress } from '../../client/address.ts';
 import { TLS_ADVICE } from '../../client/link.ts';
-import { addressText, type Address, type ClusterKeys } from '../../replication/net/tcp-sockets.ts';
-import { serverAddress } from '../../server/config/addresses.ts';
+import { addressText, type ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import type { ServerInput } from '../../server/config/input.ts';
 import type { Environment } from '../../server/config/fields.ts';
 import { serverDirectory, parseConfig, type ClusterConfig } from '../../server/config/config.ts';
 import { openClusterKeys } from '../../server/security/cluster-secret.ts';
 import { entryAt, type JoinAnswer } from '../../server/members/join.ts';
+import { requestIdentity } from '../../server/members/joiner/admission.ts';
 import { lastEndpoints } from '../../server/members/known-addresses.ts';
 import type { JoinConfig } from '../../server/members/shared-settings.ts';
 import { saveConfig } from '../../server/config/generated-config.ts';
@@ -22,7 +22,7 @@ import { poll } from '../../base/retry.ts';
 import { JOINED_FILE } from '../config/layout.ts';
 import { attemptAt, explainRefusal, SERVER_TLS } from '../admin/refusals.ts';
 import { ClientPorts } from '../admin/client-ports.ts';
-import { isUnwelcome, PeerPort } from '../admin/peer-port.ts';
+import { askPeerWith, isUnwelcome } from '../admin/peer-port.ts';
 import type { Source } from './launch.ts';
 
 const ASK_MS_MAX = 3_000;
@@ -106,7 +106,7 @@ export async function joinCluster(
     return parse({ ...shared, servers: place === null ? servers : [...others, entryAt(serverId, place)] });
   };
   try {
-    const answer = await askToJoin(address, await openClusterKeys(own), serverId, findLogin);
+    const answer = await fetchSettings(address, await openClusterKeys(own), serverId, findLogin);
     mkdirSync(directory, { recursive: true, mode: PRIVATE_DIRECTORY });
     return {
       ...saveJoined(file, answer.config),
@@ -141,7 +141,7 @@ const withServerTlsAdvice = ({ code, message, retryable }: KvraftError): KvraftE
 type Expected = Extract<JoinAnswer, { state: 'expected' }>;
 
 /** Retries the join request until the cluster expects this server. */
-async function askToJoin(
+async function fetchSettings(
   target: ServerAddress,
   keys: ClusterKeys,
   server: number,
@@ -166,8 +166,10 @@ async function ask(
   server: number,
   findLogin: FindLogin,
 ): Promise<JoinAnswer> {
+  const askAt = (address: ServerAddress): Promise<JoinAnswer> =>
+    requestIdentity((request) => askPeerWith(keys, ASK_MS_MAX)(address, request), server);
   try {
-    return await askServer({ ...target, ...keys }, server);
+    return await askAt(target);
   } catch (error) {
     if (error instanceof KvraftError && error.code === 'UNSUPPORTED_VERSION') throw error;
     // The target is a LogPort, so retrying it as a client port would not help.
@@ -181,16 +183,6 @@ async function ask(
       });
     const member = members.servers.find(({ id }) => id === status.id);
     if (member === undefined) throw error;
-    return askServer(serverAddress(member, keys), server);
+    return askAt({ host: member.hostname, port: member.logPort });
   }
-}
-
-async function askServer(address: Address, server: number): Promise<JoinAnswer> {
-  const answer = await new PeerPort(server, address).ask('join', { server }, ASK_MS_MAX);
-  if (answer === null) return { state: 'not-yet', reason: 'the server is still starting' };
-  if ('state' in answer) return answer as JoinAnswer;
-  const message =
-    'the contacted server does not support --join: it uses the primary-backup engine, or its version of kvraft is too old. ' +
-    'Start the new server with a configuration file';
-  throw new KvraftError('UNSUPPORTED_VERSION', message);
 }

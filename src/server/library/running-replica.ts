@@ -10,10 +10,13 @@ import type { OpenPart } from '../../replication/replica/open/open-data-director
 import { openReplica, type OpenReplica } from '../../replication/replica/open/open-replica.ts';
 import { closeMember, handOver, type MemberParts } from '../runtime/lifecycle.ts';
 import { randomPrng } from '../../base/random-prng.ts';
-import { askServers } from '../peers/admin-client.ts';
+import { askAt, askServers } from '../peers/admin-client.ts';
 import { answerPeer, type Member } from '../admin/dispatch.ts';
 import { adminRequests } from '../admin/requests.ts';
-import { REMOVED, watchMembership, type WatchedMember } from '../members/membership-check.ts';
+import { ConfiguredSource, FIRST_CHECK_MS, REMOVED } from '../members/joiner/configured-source.ts';
+import { Joiner, keyOf, type AskPeer } from '../members/joiner/joiner.ts';
+import { localOf } from '../members/joiner/local.ts';
+import type { PeerStatus } from '../members/joiner/standing.ts';
 import { openLmdbStore } from '../../replication/store/lmdb-backend.ts';
 import type { DirectoryLock } from '../../replication/wal/directory-lock.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
@@ -53,7 +56,7 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
   readonly #open: OpenReplica<ReplicatedMachine<Result>>;
   readonly #proposer: Proposer<Result>;
   readonly #member: MemberParts;
-  readonly #endWatch: () => void;
+  readonly #joiner: Joiner;
   /** A reason for not serving that only the other replicas can report, such as removal from the group. */
   #waiting = '';
   #isOpen = false;
@@ -83,13 +86,20 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
     store.beforeFreeze = (bytesMax) => this.#failure === null && this.#guard.run(() => save(bytesMax), false);
     this.#guard.log(wal);
     replica.onLeaderChange = (leader) => queueMicrotask(() => this.emit('leader', leader));
-    // `isBlank` is false because a new replica joins only through the `rebuild` option.
     const others = config.servers.filter((server) => server.id !== config.id);
-    const status = (): ReturnType<WatchedMember['status']> => this.#ownStatus();
-    this.#endWatch = watchMembership(
-      () => ({ status, others, isBlank: false, hearsLeader: replica.leaderServer() !== null }),
-      ({ kind }) => void (this.#waiting = kind === 'removed' ? REMOVED : ''),
-    );
+    const ask: AskPeer = async (at, request) => {
+      const address = others.find((each) => keyOf(each) === keyOf(at));
+      return address === undefined ? null : askAt(address)(request);
+    };
+    const source = new ConfiguredSource({
+      ...{ ask, logger: parts.logger, others: () => others },
+      // It never counts as empty, because a new replica joins only through the `rebuild` option.
+      local: () => ({ ...localOf({ ...open, transport }), stage: 'member' }),
+      onRemoved: (isRemoved) => (this.#waiting = isRemoved ? REMOVED : ''),
+      restart: async () => undefined,
+    });
+    this.#joiner = new Joiner(nodeClock, ask, source);
+    this.#joiner.hurry(FIRST_CHECK_MS);
     this.#isOpen = true;
     this.#guard.run(() => replica.start(), undefined);
   }
@@ -160,7 +170,7 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
     return this.close();
   }
 
-  #ownStatus(): ReturnType<WatchedMember['status']> & { readonly leaderId: number | null } {
+  #ownStatus(): PeerStatus {
     return { ...this.#open.replica.status(), id: this.id, leaderId: this.leader };
   }
 
@@ -206,7 +216,7 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
   }
 
   async #end(): Promise<void> {
-    this.#endWatch();
+    this.#joiner.stop();
     if (this.#failure === null) await handOver(this.#open.replica);
     await closeMember(this.#member);
     this.#onClosed(this.#failure);

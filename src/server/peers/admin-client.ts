@@ -2,10 +2,16 @@
 import type { MissingServer } from '../../api/http/usage.ts';
 import { invalid, KvraftError, messageOf } from '../../common/errors.ts';
 import { askAdmin } from '../../replication/net/admin-client.ts';
-import { isRefusedByMachine, type Address, type Impatience } from '../../replication/net/tcp-sockets.ts';
+import {
+  isRefusedByMachine,
+  type Address,
+  type ClusterKeys,
+  type Impatience,
+} from '../../replication/net/tcp-sockets.ts';
 import type { ChangeAnswer, MemberChange } from '../../replication/replica/members/changes.ts';
 import { poll } from '../../base/retry.ts';
 import type { Survivor } from '../recovery/survivor.ts';
+import { serverAddress } from '../config/addresses.ts';
 import type { ServerStatus, StatusRow } from '../status/status.ts';
 
 const ASK_MS_MAX = 2_000;
@@ -23,6 +29,12 @@ export const askAt =
   (address: Address, timeoutMs = ASK_MS_MAX, impatience?: Impatience): Ask =>
   (message) =>
     askAdmin({ ...address, timeoutMs, impatience }, message);
+
+/** Returns a function that sends a request to the peer port of the server at any address. */
+export const askPeerWith =
+  (keys: ClusterKeys, timeoutMs?: number) =>
+  ({ host: hostname, port: logPort }: Pick<Address, 'host' | 'port'>, request: object): Promise<unknown> =>
+    askAt(serverAddress({ hostname, logPort }, keys), timeoutMs)(request);
 
 /** Whether a response has this field. An older server answers an unknown request with its status, which does not. */
 const has = (response: unknown, field: string): boolean => field in Object(response);

@@ -1,65 +1,11 @@
 /** The membership decisions of a pod, as functions of the status that servers report. */
-import { KvraftError } from '../../common/errors.ts';
-import { generationOf, serverOf, type MemberId } from '../../replication/raft/types.ts';
 import type { MemberChange } from '../../replication/replica/members/changes.ts';
-import { withoutSuperseded } from '../recovery/superseded.ts';
 import type { ServerStatus } from '../status/status.ts';
 
-export type ClusterView = Pick<
-  ServerStatus,
-  | 'clusterId'
-  | 'formerClusterIds'
-  | 'leaderId'
-  | 'commitIndex'
-  | 'voters'
-  | 'learners'
-  | 'members'
-  | 'places'
-  | 'arePlacesReplicated'
->;
-
-/** The identity of a pod's data directory. `clusterId` is empty if it has never belonged to a cluster. */
-export interface Volume {
-  readonly member: MemberId;
-  readonly clusterId: string;
-}
+export type ClusterView = Pick<ServerStatus, 'clusterId' | 'voters' | 'learners' | 'places'>;
 
 /** Whether a server with this host is a pod of the StatefulSet. */
 export type IsPod = (id: number, host: string) => boolean;
-
-/** What a pod that hears no leader must do to become a member. */
-export interface Recovery {
-  /** The cluster does not know the pod's address. */
-  readonly mustAdd: boolean;
-  /** The cluster will never accept this data directory, so the pod must join as a new incarnation. */
-  readonly mustRebuild: boolean;
-}
-
-/**
- * Decides how a pod that hears no leader becomes a member. Does nothing unless the other servers have a
- * leader, because only then do they have all acknowledged writes without this pod. Throws
- * `INVALID_CONFIG` if the pod would replace a server that is not a pod.
- */
-export function planRecovery(volume: Volume, others: readonly ClusterView[], isPod: IsPod): Recovery {
-  const [cluster] = withoutSuperseded(others)
-    .filter(({ clusterId, leaderId }) => clusterId !== '' && leaderId !== null)
-    .toSorted((a, b) => b.commitIndex - a.commitIndex);
-  // The data of another cluster may be the only copy, so an operator must decide.
-  if (cluster === undefined || (volume.clusterId !== '' && volume.clusterId !== cluster.clusterId))
-    return { mustAdd: false, mustRebuild: false };
-  const id = serverOf(volume.member);
-  const host = hostOf(cluster, id);
-  if (host !== '' && !isPod(id, host))
-    throw new KvraftError('INVALID_CONFIG', `server ${id} already runs at ${host}: remove it, or scale down`);
-  const isMember = cluster.voters.includes(id) || cluster.learners.includes(id);
-  const hasAddress = cluster.arePlacesReplicated === true && cluster.places?.some((place) => place.id === id);
-  const incarnations = cluster.members.filter((member) => serverOf(member) === id);
-  // A server that the cluster has never had joins by itself: see `membership-check.ts`.
-  const isLost = volume.clusterId === '' && incarnations.length > 0;
-  const isReplaced = incarnations.some((member) => generationOf(member) > generationOf(volume.member));
-  const isRemoved = !isMember && incarnations.includes(volume.member);
-  return { mustAdd: !isMember && hasAddress !== true, mustRebuild: isLost || isReplaced || isRemoved };
-}
 
 /** Whether the StatefulSet was scaled down below this pod. Scaling to zero only stops the cluster. */
 export const isSurplus = (ordinal: number, replicas: number): boolean => replicas > 0 && ordinal >= replicas;

@@ -1,7 +1,7 @@
 /**
  * Runs a server as a pod of a StatefulSet, and keeps the cluster's members equal to the StatefulSet's pods. It
- * sends the requests that an operator would send with `kvraft member` and `--rebuild`, so all of their checks
- * apply. Each step starts from the current state and can be repeated: a pod can be killed at any time.
+ * sends the requests that an operator would send with `kvraft member`, so all of their checks apply. The server's
+ * joiner adds and rebuilds it. Each step starts from the current state and can be repeated: a pod can be killed at any time.
  * See docs/adr/0039-pods-manage-their-membership.md.
  */
 import { rm } from 'node:fs/promises';
@@ -11,7 +11,6 @@ import { FailureLog } from '../../common/failure-log.ts';
 import { limits } from '../../common/limits.ts';
 import { supports } from '../../common/releases.ts';
 import { nodeClock } from '../../base/node-clock.ts';
-import { randomPrng } from '../../base/random-prng.ts';
 import { ReasonLog } from '../../base/reason-log.ts';
 import type { Address, ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import type { MemberChange } from '../../replication/replica/members/changes.ts';
@@ -21,6 +20,7 @@ import { serverAddress } from '../config/addresses.ts';
 import { askServers, statusesOf } from '../peers/admin-client.ts';
 import { serverDirectory, type ServerConfig } from '../config/config.ts';
 import { endpointsOf } from '../config/configured-address.ts';
+import type { SelfService } from '../members/joiner/configured-source.ts';
 import { replacedIn } from '../members/rebuild.ts';
 import type { RunningServer, ServerSetup } from '../runtime/server.ts';
 import { startServer } from '../runtime/start-server.ts';
@@ -29,13 +29,11 @@ import {
   foundersDisagree,
   inOrder,
   isSurplus,
-  planRecovery,
   planRemovals,
   podMembers,
   standingOf,
   type IsPod,
   type Standing,
-  type Volume,
 } from './decisions.ts';
 import type { PodConfig } from './pod-config.ts';
 import { PodUsers, type ChartUsers } from './pod-users.ts';
@@ -163,7 +161,7 @@ export class Pod {
     while (!this.#isStopped) {
       const status = this.#server?.status();
       if (status === undefined) await this.#start();
-      else if (status.leaderId === null) await this.#attempt('join the cluster', () => this.#recover(status));
+      else if (status.leaderId === null) await this.#attempt('list the pods', () => this.#followPods(status));
       else await this.#maintain(status);
       await this.#pause(status?.leaderId == null ? 1 : SLOWDOWN);
     }
@@ -181,7 +179,7 @@ export class Pod {
         throw new KvraftError('UNREACHABLE', 'other pods have not seen the new number of replicas yet');
       ids = found;
     });
-    if (ids.length > 0) await this.#open(inOrder([...ids, serverId]), false);
+    if (ids.length > 0) await this.#open(inOrder([...ids, serverId]));
   }
 
   /**
@@ -197,31 +195,35 @@ export class Pod {
     return inOrder([...pods, ...former.filter((_, at) => hasVolume[at])]);
   }
 
-  /** The check of a server that hears no leader. */
-  async #recover({ places = [] }: ServerStatus): Promise<void> {
+  get #selfService(): SelfService {
+    const { serverId, statefulSet, logger } = this.#setup;
+    const step = 'join the cluster';
+    return {
+      endpoints: endpointsOf(this.#own),
+      isOwnHost: (host) => this.#isPod(serverId, host),
+      isWanted: async () => !this.#isDraining && serverId < (await statefulSet.replicas()),
+      onOutcome: (error) =>
+        error === null
+          ? logger.succeeded('pod', { step })
+          : logger.failed('pod', `cannot ${step}: ${messageOf(error)}`, { step }),
+    };
+  }
+
+  /** The check of a server that hears no leader. It refuses a leader that was added while it was away, until it is configured with it. */
+  async #followPods({ places = [] }: ServerStatus): Promise<void> {
     const { serverId, statefulSet, logger } = this.#setup;
     const replicas = await statefulSet.replicas();
     if (serverId >= replicas) return;
     const ids = await this.#serversFor(replicas);
-    const others = await this.#statusesOf(ids);
-    const volume = this.#volumeAt(this.#directory);
-    if (volume === null) return;
-    const { mustAdd, mustRebuild } = planRecovery(volume, others, this.#isPod);
-    if (mustAdd)
-      await this.#change({ kind: 'add', server: serverId, place: endpointsOf(this.#own), copy: false }, ids);
-    // A server refuses a leader that was added while it was away, until it is configured with it.
     const known = [...this.#configured, ...places.map(({ id }) => id)];
-    const isOutdated =
-      volume.clusterId === ''
-        ? ids.join() !== this.#configured.join()
-        : ids.some((id) => !known.includes(id));
-    this.#checksForRestart = mustRebuild || isOutdated ? this.#checksForRestart + 1 : 0;
+    const isOutdated = this.#hasJoined
+      ? ids.some((id) => !known.includes(id))
+      : ids.join() !== this.#configured.join();
+    this.#checksForRestart = isOutdated ? this.#checksForRestart + 1 : 0;
     if (this.#checksForRestart < CHECKS_BEFORE_RESTART || this.#server?.status().leaderId !== null) return;
     this.#checksForRestart = 0;
-    if (mustRebuild) logger.warn({}, 'the cluster has a quorum but does not accept this volume; rebuilding');
-    else logger.info({ servers: ids }, 'restarting the server, because the pods have changed');
+    logger.info({ servers: ids }, 'restarting the server, because the pods have changed');
     await this.#close();
-    if (mustRebuild) await this.#open(ids, true);
   }
 
   /** The check of a server that hears a leader. */
@@ -256,26 +258,28 @@ export class Pod {
   /** Deletes the old copies of this cluster's data, which would fill the volume after a few rebuilds. */
   async #deleteReplaced(clusterId: string): Promise<void> {
     for (const directory of replacedIn(this.#directory)) {
-      const owner = this.#volumeAt(directory)?.clusterId ?? '';
+      const owner = Identity.peek(nodeVfs, directory)?.clusterId ?? '';
       if (owner === '' || owner === clusterId) await rm(directory, { recursive: true });
     }
   }
 
-  async #open(ids: readonly number[], rebuild: boolean): Promise<void> {
+  async #open(ids: readonly number[]): Promise<void> {
     const { config, serverId, logger, onFatal } = this.#setup;
     await this.#save(ids);
     if (this.#isStopped) return;
     this.#configured = ids;
-    const setup = { config: config.with(ids), serverId, logger, onFatal, rebuild };
+    const setup = {
+      config: config.with(ids),
+      serverId,
+      logger,
+      onFatal,
+      rebuild: false,
+      selfService: this.#selfService,
+    };
     const isDraining = (): boolean => this.#isDraining;
     this.#transition = startServer({ ...setup, users: [this.#users], isDraining }).then(
       (server) => void (this.#server = server),
-      (error: unknown) => {
-        // The rebuild found no quorum and changed nothing. The next check starts the server as it was.
-        if (error instanceof KvraftError && error.code === 'UNREACHABLE')
-          logger.failed('pod', error.message, { step: 'rebuild' });
-        else onFatal(error instanceof Error ? error : new Error(messageOf(error)));
-      },
+      (error: unknown) => onFatal(error instanceof Error ? error : new Error(messageOf(error))),
     );
     await this.#transition;
   }
@@ -299,12 +303,6 @@ export class Pod {
     );
   }
 
-  #volumeAt(directory: string): Volume | null {
-    if (!Identity.exists(nodeVfs, directory)) return null;
-    const { serverId } = this.#setup;
-    return Identity.open(nodeVfs, directory, { serverId, foundingServers: [], prng: randomPrng() });
-  }
-
   #addressesOf(ids: readonly number[]): (Address & { readonly id: number })[] {
     const { config, keys } = this.#setup;
     return config.with(ids).servers.map((server) => ({ id: server.id, ...serverAddress(server, keys) }));
@@ -315,8 +313,8 @@ export class Pod {
     return statusesOf(this.#addressesOf(ids).filter(({ id }) => id !== this.#setup.serverId));
   }
 
-  async #change(change: MemberChange, ids = this.#configured): Promise<void> {
-    await askServers(change, this.#addressesOf(ids));
+  async #change(change: MemberChange): Promise<void> {
+    await askServers(change, this.#addressesOf(this.#configured));
   }
 
   /** Runs a step that the next check repeats. Returns whether it succeeded, and reports a failure. */

@@ -32,6 +32,7 @@ import { startsHello } from '../../replication/net/handshake.ts';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { Divert } from '../listeners/socket-stream.ts';
 import type { Announcing, ServerAt } from '../members/announcing.ts';
+import type { SelfService } from '../members/joiner/configured-source.ts';
 import { historyOf, localOf, type LocalParts } from '../members/joiner/local.ts';
 import type { Local } from '../members/joiner/standing.ts';
 import type { Replication } from '../protocols/redis/replication.ts';
@@ -61,7 +62,7 @@ import { successorCheck } from '../recovery/superseded.ts';
 import { describeRunningSurvivor, type Attempt, type RecoveryMode } from '../recovery/survivor.ts';
 import { clientCapacity } from '../ports/open-files.ts';
 import { isFirstStart, type ClusterRecord } from '../members/cluster-record.ts';
-import { foundingOf, type Founding } from '../members/cluster-search.ts';
+import { foundingOf, type Founding } from '../members/first-founding.ts';
 import type { NewIncarnation } from '../members/join.ts';
 import type { KnownAddresses } from '../members/known-addresses.ts';
 import { logReach, openPortsOf, serverPortWarnings, type OpenPort, type Reach } from '../security/reach.ts';
@@ -102,6 +103,7 @@ export interface ServerSetup {
   /** The identity to use if the data directory is empty, for joining a cluster that expects this server. */
   readonly joins?: NewIncarnation | undefined;
   readonly users?: readonly UserSource[];
+  readonly selfService?: SelfService;
   /** See `Announcing`. The server still listens as its configuration says. */
   readonly announced?: ServerEndpoints | undefined;
   /** Applications use only the ports of `serveRedis`. The others accept no passwords, and the log does not describe them. */
@@ -168,17 +170,12 @@ export interface OpenServer extends Omit<RunningServer, 'recover'> {
    * True for a Raft server of generation 0 that has never received a log entry, so no other server depends on its data.
    */
   readonly isBlank: boolean;
-  readonly hearsLeader: boolean;
-  /** See `WatchedMember`. */
+  /** Sets the function that is called whenever the server stops hearing its leader. */
   whenLeaderless(callback: () => void): void;
   /** True as long as the server has never had a key, and has not been open to applications. */
   readonly isUnused: boolean;
-  /** True while the server is open to applications. */
-  readonly isInUse: boolean;
-  /** The cluster of the data directory, or empty. A joining server has one before its status shows it. */
-  readonly clusterId: string;
   /**
-   * What the server is waiting for according to the membership check. If empty, the status uses the replica's
+   * What the server is waiting for according to its joiner. If empty, the status uses the replica's
    * own reason.
    */
   waiting: string;
@@ -407,18 +404,10 @@ export class Server implements OpenServer {
     return this.#opening.whyClosed || (protocol !== 'redis' && this.isSeekingPrimary ? NOT_JOINED : '');
   }
 
-  get isInUse(): boolean {
-    return this.#opening.isInUse;
-  }
-
   async founding(): Promise<Founding> {
     const { record } = this.#setup;
     if (record?.isFoundedOnce !== true || this.#open.machine.version > 0) return 'new';
     return foundingOf(this.status(), record, this.others);
-  }
-
-  get clusterId(): string {
-    return this.#open.identity.clusterId;
   }
 
   get isUnused(): boolean {

@@ -12,9 +12,17 @@ import { serverDirectory } from '../config/config.ts';
 import type { FoundDamage } from '../integrity/integrity.ts';
 import type { RecoveryMode } from '../recovery/survivor.ts';
 import { openOrRepair, repairStopped } from './repair.ts';
-import { REMOVED, watchMembership, type MembershipState } from '../members/membership-check.ts';
+import { askToJoin } from '../members/joiner/admission.ts';
+import {
+  ConfiguredSource,
+  FIRST_CHECK_MS,
+  REMOVED,
+  type ConfiguredParts,
+  type Search,
+} from '../members/joiner/configured-source.ts';
+import { Joiner } from '../members/joiner/joiner.ts';
+import { askPeerWith } from '../peers/admin-client.ts';
 import { ClusterRecord, RECORD_FILE } from '../members/cluster-record.ts';
-import { askToJoin, searchForCluster, type Seeker } from '../members/cluster-search.ts';
 import { moveAside } from '../members/rebuild.ts';
 import { endpointsOf, ownConfig } from '../config/configured-address.ts';
 import { openServer } from './open-server.ts';
@@ -30,7 +38,17 @@ async function firstIncarnation(setup: OpenSetup): Promise<NewIncarnation | unde
   const { config, serverId, record, joins } = setup;
   if (joins !== undefined || record?.isFoundedOnce !== true || !record.exists) return joins;
   if (Identity.exists(nodeVfs, serverDirectory(config, serverId))) return undefined;
-  return (await askToJoin({ serverId, host: ownConfig(setup).hostname }, otherServers(setup))) ?? undefined;
+  const admission = await askToJoin({
+    ...{
+      serverId,
+      addresses: otherServers(setup),
+      ask: askPeerWith(setup),
+      replacesMember: true,
+      replaced: [],
+    },
+    isOwnHost: (host) => host === ownConfig(setup).hostname,
+  }).catch(() => null);
+  return admission?.joins;
 }
 
 /** A server that remains valid when it is opened again. `own` has the methods whose effect must outlast that. */
@@ -65,8 +83,8 @@ const delegate = (
 });
 
 /**
- * Starts one server of a cluster in this thread. Resolves once it listens; it may not know a leader yet. A Raft server that hears no
- * leader asks the others about itself: a new one then joins them, and a removed one reports that.
+ * Starts one server of a cluster in this thread. Resolves once it listens; it may not know a leader yet. A joiner then keeps a Raft server in
+ * its cluster.
  */
 export async function startServer(given: ServerSetup): Promise<RunningServer> {
   const { serverId, onFatal } = given;
@@ -104,40 +122,29 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
     for (const host of hosts) if (strangers.size < STRANGERS_MAX) strangers.add(host);
   }
 
-  /** Gives up an unused cluster that this server has helped to found, and starts with the recorded members. */
-  const startAgain = (incarnation: NewIncarnation | null): Promise<void> =>
+  const restart: ConfiguredParts['restart'] = (incarnation, isStillSafe) =>
     reopen(() => {
-      if (!server.isBlank) moveAside(serverDirectory(config, serverId), logger);
-      return openServer({ ...setup, rebuild: false }, incarnation);
+      const isSafe = isStillSafe(server.local());
+      if (isSafe && !server.isBlank) moveAside(serverDirectory(config, serverId), logger);
+      return openServer({ ...setup, rebuild: false }, isSafe ? incarnation : null);
     });
 
-  const seekerOf = (own: ClusterRecord): Seeker => ({
-    serverId,
+  const searchWith = (own: ClusterRecord): Search => ({
     host: ownConfig(setup).hostname,
-    isInUse: () => reopening === null && server.isInUse,
-    status: () => (reopening === null && server.isUnused ? server : null),
-    candidates() {
+    isUnused: () => server.isUnused,
+    strangers() {
       const ports = new Set(config.servers.map(({ logPort }) => logPort));
-      const unknown = [...strangers].flatMap((host) =>
-        Array.from(ports, (port) => ({ host, port, ...keys })),
-      );
-      return [...server.others, ...unknown];
+      return [...strangers].flatMap((host) => Array.from(ports, (port) => ({ host, port })));
     },
-    async found({ clusterId, places = [] }) {
+    record(entries) {
       const addresses = (): string => JSON.stringify(config.servers.map(endpointsOf));
       const known = addresses();
       try {
-        own.update(places);
+        own.update(entries);
       } catch (error) {
         logger.failed('record-file', `cannot write ${RECORD_FILE}`, { error: messageOf(error) });
       }
-      if (server.clusterId === '' && known === addresses()) return;
-      logger.warn({ clusterId }, 'this server has no data, and has found its cluster');
-      await startAgain(null);
-    },
-    join(incarnation) {
-      logger.warn(incarnation, 'this server has no data: joining its cluster as a new member');
-      return startAgain(incarnation);
+      return known !== addresses();
     },
   });
 
@@ -153,35 +160,38 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
     void reopen(() => repairStopped(setup, damage));
   }
 
-  /** Reopens the server as a later incarnation, which the others admit like a rebuilt one. Generation 0 is for the founders. */
-  function join(clusterId: string): Promise<void> {
-    logger.info({ clusterId }, 'found an existing cluster that has never had this server; joining it');
-    return reopen(() =>
-      openServer({ ...setup, rebuild: false }, server.isBlank ? { clusterId, generation: 1 } : null),
-    );
-  }
-
-  async function onState(state: MembershipState): Promise<void> {
-    if (state.kind === 'removed' && server.waiting === '') {
+  function onRemoved(isRemoved: boolean): void {
+    if (isRemoved && server.waiting === '') {
       const message =
         `this server was removed from the cluster: stop it, or rejoin with ${REBUILD_OPTION} ` +
         '(run "kvraft member add" first if the other servers no longer have it in their configuration)';
       logger.warn({}, message);
     }
-    server.waiting = state.kind === 'removed' ? REMOVED : '';
-    if (state.kind === 'new') await join(state.clusterId);
+    if (isRemoved !== (server.waiting !== '')) server.waiting = isRemoved ? REMOVED : '';
   }
 
-  const stopWatching = config.engine === 'raft' ? watchMembership(() => server, onState) : null;
-  const stopSearching = record?.isFoundedOnce === true ? searchForCluster(seekerOf(record)) : null;
+  const ask = askPeerWith(keys);
+  const source = new ConfiguredSource({
+    ...{ ask, logger, restart, onRemoved, selfService: given.selfService },
+    search: record?.isFoundedOnce === true ? searchWith(record) : undefined,
+    others: () => server.others,
+    local() {
+      if (reopening !== null) return null;
+      server.whenLeaderless(() => joiner?.hurry());
+      return server.local();
+    },
+  });
+  // `redis-server` runs the joiner itself, because it also changes the server's id.
+  const joiner =
+    config.engine === 'raft' && given.isRedisOnly !== true ? new Joiner(nodeClock, ask, source) : null;
+  joiner?.hurry(FIRST_CHECK_MS);
   const running = delegate(() => server, {
     serveRedis: (...parts) => server.serveRedis(...(redis = parts)),
     recover: () => recover('keep'),
     announce: (endpoints) => server.announce((setup.announced = endpoints)),
     async stop() {
       isRunning = false;
-      stopWatching?.();
-      stopSearching?.();
+      joiner?.stop();
       stopUsers();
       await reopening;
       await server.stop();

@@ -16,7 +16,7 @@ import type { Translation } from '../translate.ts';
 import type { Contact, ReplicaNetwork } from '../../../server/members/replicaof/local-member.ts';
 import type { Exchanges } from '../../../server/members/replicaof/messages.ts';
 import type { ClusterConfig } from '../../../server/config/config.ts';
-import { askPeerWith } from '../../../server/peers/ask-peer.ts';
+import { askPeerWith } from '../../admin/peer-port.ts';
 import { openClusterKeys, openSecret } from '../../../server/security/cluster-secret.ts';
 import { usesTls } from './own-address.ts';
 

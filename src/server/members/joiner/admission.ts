@@ -20,6 +20,8 @@ export interface Application {
   readonly ask: (address: Endpoint, request: object) => Promise<unknown>;
   /** Null for an id that the cluster has never had. */
   readonly serverId: number | null;
+  /** Whether it takes the place of an earlier member with its id. */
+  readonly replacesMember?: boolean;
   /** Absent if an operator adds the server. */
   readonly entry?: ((server: number) => Entry) | undefined;
   /** Whether the cluster's address for the server is this machine's. The machine that a move has replaced must not take over again. */
@@ -74,6 +76,7 @@ export async function askToJoin(application: Application): Promise<Admission | n
   // Generation 0 is for the founders.
   if (!members.some((member) => serverOf(member) === serverId))
     return { serverId, joins: { clusterId, generation: 1 }, addresses };
+  if (application.replacesMember !== true) return null;
   const answer = await requestIdentity(ask, serverId);
   if (answer.state === 'refused') throw misconfigured(answer.reason);
   if (answer.state !== 'expected') return null;

@@ -12,7 +12,7 @@ import {
 } from './standing.ts';
 
 /** A server without a leader asks the others at once, and then at doubling intervals, because they may be holding an election. */
-const SURVEY_MS = { first: 100, max: 1_000 } as const;
+export const SURVEY_MS = { first: 100, max: 1_000 } as const;
 /** A server with a leader only checks that it still has one. */
 const CHECK_EVERY_MS = 4_000;
 /** An answer counts for this long, unless it is repeated. */
@@ -37,7 +37,8 @@ export interface Source {
   join(inviter: Answer | undefined): Promise<void>;
   /** The server can accept a write until it has stopped, so the data must stay unless `isStillSafe` holds then. */
   rebuild(decision: Rebuild, isStillSafe: (holdings: Holdings) => boolean): Promise<void>;
-  found(): Promise<void>;
+  /** Only with the permission `recovers`. */
+  found?(): Promise<void>;
 }
 
 export const keyOf = ({ host, port }: Endpoint): string => `${host} ${port}`;
@@ -51,6 +52,8 @@ export class Joiner {
   readonly #asking = new Set<string>();
   #timer: Timer | null = null;
   #surveyMs: number = SURVEY_MS.first;
+  #identity: string | undefined;
+  #hadLeader = false;
   #isActing = false;
   #isStopped = false;
 
@@ -60,10 +63,10 @@ export class Joiner {
     this.#source = source;
   }
 
-  /** Starts the checks, or after the loss of a leader, brings the next one forward. */
-  hurry(): void {
+  /** Starts the checks, or brings the next one forward. */
+  hurry(delayMs = 0): void {
     this.#surveyMs = SURVEY_MS.first;
-    this.#surveyAfter(0);
+    this.#surveyAfter(delayMs);
   }
 
   stop(): void {
@@ -92,6 +95,12 @@ export class Joiner {
     const source = this.#source;
     const own = this.#isStopped ? null : source.local();
     if (own === null) return;
+    // Answers from before a change of its identity describe another server's situation.
+    const identity = `${own.clusterId} ${own.member}`;
+    if ((this.#identity ?? identity) !== identity) this.#heard.clear();
+    this.#identity = identity;
+    if (this.#hadLeader && own.hasLeader !== true) this.hurry();
+    this.#hadLeader = own.hasLeader === true;
     const answers = this.answers(own).map(({ answer }) => answer);
     const decision = decide(own, answers, source.permissions);
     source.report(decision, own);
@@ -101,7 +110,7 @@ export class Joiner {
         .step === 'rebuild';
     if (decision.step === 'join') void this.#act(() => source.join(decision.inviter));
     else if (decision.step === 'rebuild') void this.#act(() => source.rebuild(decision, isStillSafe));
-    else if (decision.step === 'found') void this.#act(() => source.found());
+    else if (decision.step === 'found') void this.#act(async () => source.found?.());
   }
 
   async #act(action: () => Promise<void>): Promise<void> {
@@ -111,8 +120,6 @@ export class Joiner {
       (error: unknown) => error,
     );
     if (!this.#isStopped) this.#source.onOutcome(failure);
-    // The answers that have arrived meanwhile describe the time before the action.
-    if (failure === null) for (const key of this.#heard.keys()) this.hear(key, null);
     this.#isActing = false;
   }
 

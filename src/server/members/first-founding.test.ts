@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { ManualClock, startServer } from '#test/support/replication/net/transport.js';
 import type { ServerStatus } from '../status/status.ts';
-import { foundingOf } from './cluster-search.ts';
+import { foundingOf } from './first-founding.ts';
 
 const recordOf = (name: string, changedAtMs: number) => ({
   administrators: [{ name, tokens: [] }],
