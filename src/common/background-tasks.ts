@@ -133,7 +133,7 @@ export const TASKS = {
   'lost-writes': [
     LASTING_ERROR,
     'may have lost acknowledged writes',
-    'check the data of the application (docs/redis-replicas.md#a-lost-volume); this message stays until the server restarts',
+    'check the data of the application (docs/redis-replicas.md#caches); this message stays until the server restarts',
   ],
   'redis-settings': [
     LASTING_ERROR,

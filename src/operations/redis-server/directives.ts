@@ -391,7 +391,7 @@ const replication: readonly Row[] = [
   ),
   translated(
     'min-replicas-to-write min-slaves-to-write',
-    '[refuses writes](redis-replicas.md#a-lost-volume) without that many replicas',
+    '[refuses writes](redis-replicas.md#voters) without that many replicas',
     ({ replication }, value) => (replication.replicasMin = integer(value, 0)),
   ),
   translated(

@@ -11,6 +11,7 @@ import { clientPrograms } from '../../support/deployments/client-programs.ts';
 import { Deployment, type System } from '../../support/deployments/deployment.ts';
 import { faults } from '../../support/deployments/faults.ts';
 import { assertNoLoss, underLoad, type Outcome } from '../../support/deployments/load.ts';
+import { leaveStrayReplica, operatorEvents } from '../../support/deployments/operator-events.ts';
 import {
   shippedComposeFile,
   statefulSet,
@@ -19,6 +20,7 @@ import {
   withTls,
   type ShapeFactory,
 } from '../../support/deployments/shapes.ts';
+import { succeeded } from '../../support/docker.ts';
 import { imageNode, ImageStore } from '../../support/image.ts';
 import { whyNoNamespaces } from '../../support/namespaces.ts';
 import { skipWithout } from '../../support/platforms.ts';
@@ -63,18 +65,22 @@ async function assertHasData(deployment: Deployment): Promise<void> {
     );
 }
 
-/** Runs the original and gives it data. Then changes only the image, and runs the scenario. */
+/** Gives the original data, and then changes only the image. */
+async function changeImage(deployment: Deployment): Promise<void> {
+  assert.equal(await deployment.ask(deployment.servers[0]!, WRITES), 'OK 2 1 1-1 1000 OK 1');
+  deployment.system = 'kvraft';
+  if (deployment.shape.isOrdered === true) await deployment.roll();
+  else await deployment.down().then(() => deployment.up());
+  await deployment.settled();
+  await assertHasData(deployment);
+}
+
 function afterImageChange<T>(
   shape: ShapeFactory,
   scenario: (deployment: Deployment) => Promise<T>,
 ): Promise<T> {
   return Deployment.run(store, shape, 'original', async (deployment) => {
-    assert.equal(await deployment.ask(deployment.servers[0]!, WRITES), 'OK 2 1 1-1 1000 OK 1');
-    deployment.system = 'kvraft';
-    if (deployment.shape.isOrdered === true) await deployment.roll();
-    else await deployment.down().then(() => deployment.up());
-    await deployment.settled();
-    await assertHasData(deployment);
+    await changeImage(deployment);
     const result = await scenario(deployment);
     await deployment.settled();
     await assertHasData(deployment);
@@ -138,7 +144,7 @@ for (const [name, shape] of WITH_THREE_SERVERS) {
 }
 
 test(
-  'a primary with one replica needs no replica to write, and gets a lost volume back from it',
+  'a primary with one replica needs no replica to write, and gets a lost volume back from it after a recovery',
   { skip },
   () =>
     afterImageChange(withOneReplica, async (deployment) => {
@@ -151,6 +157,10 @@ test(
       assert.equal(await deployment.ask(replica, 'get orders'), '2');
 
       await faults['lost volume']!(deployment, primary);
+      const advice = async (): Promise<string[] | undefined> =>
+        /kvraft recover \d+/.exec(await deployment.ask(replica, 'get orders'))?.[0].split(' ');
+      const command = await until('the replica names the command', advice, 60_000);
+      succeeded(await deployment.docker.container(replica.name).exec([...command, '--yes']));
       await deployment.settled();
       assert.equal(await deployment.ask(primary, 'incr orders'), '3');
     }),
@@ -179,6 +189,22 @@ test('a StatefulSet is scaled to five and back, and restarted one pod at a time'
       );
       t.diagnostic(describe('kvraft', name, outcome));
       assertNoLoss(outcome, name);
+    }
+  }),
+);
+
+test('what operators do to the Compose file loses no write', { skip }, (t) =>
+  Deployment.run(store, shippedComposeFile, 'kvraft', async (deployment) => {
+    await leaveStrayReplica(deployment);
+    deployment.system = 'original';
+    await deployment.up();
+    await deployment.settled();
+    await changeImage(deployment);
+    for (const [name, event] of Object.entries(operatorEvents)) {
+      const outcome = await underLoad(deployment, async () => void (await event(deployment).then(() => deployment.settled())));
+      t.diagnostic(describe('kvraft', name, outcome));
+      assertNoLoss(outcome, name);
+      await assertHasData(deployment);
     }
   }),
 );
