@@ -96,7 +96,9 @@ function nextSteps({ config }: Cluster, { survivor, isRunning, addresses }: Targ
           '- For each machine that is lost, run: kvraft member replace <id> <host>',
         ]
       : assignsVotes({ places: addresses })
-        ? ['- Start the other servers. They join by themselves, unless they have later writes: kvraft status there then says what to do.']
+        ? [
+            '- Start the other servers. They join by themselves, unless they have later writes: kvraft status there then says what to do.',
+          ]
         : ['- Start the other servers. If a server still has its old data, start it once with --rebuild.']),
   ].join('\n');
 }

@@ -270,7 +270,6 @@ export class Server implements OpenServer {
     this.#transport = transport;
     this.#open = openEngine(setup, parts, transport);
     const { replica, machine } = this.#open;
-    machine.changedIndex = this.#open.store.position.index;
     const progress = new ProgressMarker(parts.dataDirectory, nodeClock);
     replica.onProgress = () => progress.mark();
     if (tls) replica.fitness.acceptsClients = () => nodeClock.wallMs() < (tls.expiresAtMs ?? Infinity);
@@ -342,9 +341,8 @@ export class Server implements OpenServer {
       replication: () => this.#replication,
       redisSurvey: () => this.#listeners.redisSurvey,
       survivor: () => describeRunningSurvivor(this.#open, replica.node, parts.attempt),
-      history: () => this.history(),
+      ...{ history: () => this.history(), status: () => this.status() },
       integrity: this.#integrity,
-      status: () => this.status(),
     });
     this.#listeners = new Listeners({
       config,
@@ -445,7 +443,8 @@ export class Server implements OpenServer {
   }
 
   async start(): Promise<void> {
-    const { replica } = this.#open;
+    const { replica, machine, store } = this.#open;
+    machine.changedIndex = store.position.index;
     replica.peers.onOtherCluster = successorCheck(
       () => statusesOf(this.others),
       (waiting) => this.#supersede(waiting),

@@ -201,7 +201,10 @@ test('what operators do to the Compose file loses no write', { skip }, (t) =>
     await deployment.settled();
     await changeImage(deployment);
     for (const [name, event] of Object.entries(operatorEvents)) {
-      const outcome = await underLoad(deployment, async () => void (await event(deployment).then(() => deployment.settled())));
+      const outcome = await underLoad(
+        deployment,
+        async () => void (await event(deployment).then(() => deployment.settled())),
+      );
       t.diagnostic(describe('kvraft', name, outcome));
       assertNoLoss(outcome, name);
       await assertHasData(deployment);

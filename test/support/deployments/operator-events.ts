@@ -17,12 +17,23 @@ const apart = (service: Service, name: string): Service => ({
   ...service,
   name,
   options: service.options.flatMap((option) =>
-    option.startsWith('--network-alias') ? [] : option.replace(`--volume=${service.name}:`, `--volume=${name}:`),
+    option.startsWith('--network-alias')
+      ? []
+      : option.replace(`--volume=${service.name}:`, `--volume=${name}:`),
   ),
 });
 
-const untilReply = (deployment: Deployment, service: Service, command: string, reply: RegExp): Promise<unknown> =>
-  until(`${service.name} replies ${reply}`, async () => reply.test(await deployment.ask(service, command)), COMMAND_MS_MAX);
+const untilReply = (
+  deployment: Deployment,
+  service: Service,
+  command: string,
+  reply: RegExp,
+): Promise<unknown> =>
+  until(
+    `${service.name} replies ${reply}`,
+    async () => reply.test(await deployment.ask(service, command)),
+    COMMAND_MS_MAX,
+  );
 
 /** Waits until the server asks for the command, and runs it. */
 async function settle(deployment: Deployment, service: Service, ...options: string[]): Promise<void> {

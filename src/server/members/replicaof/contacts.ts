@@ -1,5 +1,4 @@
 /** A server contacts its primary, and the members that it misses. That is how it finds new addresses, and a server that has returned empty. */
-import { isIP } from 'node:net';
 import { KvraftError, messageOf } from '../../../common/errors.ts';
 import { addressText } from '../../../replication/net/tcp-sockets.ts';
 import type { Endpoint } from '../../protocols/redis/cluster-view.ts';
@@ -16,6 +15,9 @@ const OVERLAP_MS = 1_000;
 const CONFIRM_EVERY_MS = 10_000;
 /** By then, the cluster has recorded every new address. */
 const SUGGESTED_MS = 10_000;
+
+/** Hosts have been validated, and no name consists of digits or has a colon. */
+const IP_ADDRESS = /^[\d.]+$|:/;
 
 interface Target extends Endpoint {
   /** The member that belongs there, if that is known. */
@@ -100,7 +102,7 @@ export class Contacts {
     if (own.stage === 'waiting' || own.stage === 'alone')
       return primary === null ? [] : [{ expected: undefined, isPrimary: true, ...primary }];
     const named = own.entries.flatMap(({ id, at }) =>
-      at === null || id === own.serverId || isIP(at.host) !== 0
+      at === null || id === own.serverId || IP_ADDRESS.test(at.host)
         ? []
         : { host: at.host, port: at.logPort, expected: id, isPrimary: false },
     );
