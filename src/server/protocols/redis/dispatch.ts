@@ -202,8 +202,9 @@ function replicasRefusal(client: RedisClient, command: Command | PortCommand, ar
   return isRefused !== true ? null : client.isGuest ? NO_LOGIN : NO_REPLICAS;
 }
 
-/** Whether a command has to wait for `Replication.delay` before it is planned. */
-export function isDelayed({ principal }: RedisClient, given: Args): boolean {
+/** Whether a command has to wait for `Replication.delay` before it is planned. During a load, it gets Redis's reply at once. */
+export function isDelayed({ principal, setup }: RedisClient, given: Args): boolean {
+  if (setup.cluster.snapshots?.isLoading === true) return false;
   const command = lookUp(principal.enforcedPermissions?.withOriginalName(given) ?? given, false);
   return !(command instanceof RedisError) && usesData(command);
 }
