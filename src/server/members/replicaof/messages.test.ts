@@ -10,8 +10,15 @@ const invitation = {
   token: 't',
   addresses: [{ id: 1, ...endpoints }],
 };
+const from = {
+  ...{ stage: 'member', serverId: 1, clusterId: 'c', replaces: ['b'], discards: ['b'], invitedTo: 'd' },
+  ...{ isUnused: false, hasLeader: true, isCache: false, at: endpoints },
+  logEnd: { term: 2, index: 3 },
+  timeline: { terms: [[2, 1]], lastIndex: 3 },
+};
 const requests = [
   { ask: 'describe' },
+  { ask: 'describe', from },
   { ask: 'join', endpoints },
   { ask: 'claim', serverId: 1, invitation },
   { ask: 'refuse', host: 'a', reason: 'b' },
@@ -19,11 +26,16 @@ const requests = [
 
 /** Every copy of a value in which one part is null or has another type. */
 function* damaged(value: unknown): Generator {
-  yield* [null, true, typeof value === 'string' ? 1.5 : '/'];
+  yield* [null, typeof value === 'boolean' ? 1 : true, typeof value === 'string' ? 1.5 : '/'];
   if (typeof value !== 'object' || value === null) return;
   for (const [name, part] of Object.entries(value))
     for (const other of damaged(part)) yield Object.assign(structuredClone(value), { [name]: other });
 }
+
+test('an introduction needs no timeline and no invitation', () => {
+  const request = { ask: 'describe', from: { ...from, timeline: undefined, invitedTo: undefined } };
+  assert.equal(parseRequest(JSON.stringify(request)).ask, 'describe');
+});
 
 test('a request can have further fields, but a damaged part refuses it', () => {
   for (const request of requests) {

@@ -1,0 +1,139 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { memberId } from '../../../replication/raft/types.ts';
+import { decide, type Permissions } from './decide.ts';
+import type { Answer, Local, Roster } from './standing.ts';
+
+const ALL: Permissions = { rejoins: true, rebuilds: true, recovers: true };
+const NONE: Permissions = { rejoins: false, rebuilds: false };
+
+const endpointsOf = (id: number) => ({ host: `host-${id}`, logPort: 1, clients: ['redis:1'] });
+const END = { term: 2, index: 10 };
+
+/** Server 1 of three voters, which has data and no leader. */
+const OWN: Local = {
+  ...{ stage: 'member', serverId: 1, member: memberId(1, 1), clusterId: 'own', replaces: [] },
+  ...{ isUnused: false, hasPendingEntries: false, hasLeader: false, doubt: null, appliedIndex: 10 },
+  ...{ logEnd: END, acknowledged: END, lastWrite: { term: 2, index: 8 } },
+  ...{ members: [0, 1, 2], electorates: [[0, 1, 2]], connected: [] },
+  entries: [0, 1, 2].map((id) => ({ id, at: endpointsOf(id) })),
+};
+
+const answer = (serverId: number, clusterId: string, fields: Partial<Answer>): Answer => ({
+  ...{ stage: 'member', serverId, clusterId, replaces: [], isUnused: false, isSource: false },
+  ...{ address: { host: `host-${serverId}`, port: 1 }, ...fields },
+});
+
+const timeline = (lastIndex: number, term = 2) => ({ terms: [[term, 1] as const], lastIndex });
+const fellow = (id: number, fields: Partial<Answer> = {}) => answer(id, 'own', { logEnd: END, ...fields });
+const stranger = (fields: Partial<Answer> = {}) => answer(0, 'other', { hasLeader: true, ...fields });
+const source = (fields: Partial<Answer> = {}) => stranger({ isSource: true, ...fields });
+const successor = (fields: Partial<Answer> = {}) => stranger({ replaces: ['own'], ...fields });
+
+/** An empty server at the address of a member. */
+const emptied = (id: number, fields: Partial<Answer> = {}) =>
+  answer(0, `empty-${id}`, { stage: 'waiting', isUnused: true, at: endpointsOf(id), ...fields });
+
+const roster = (fields: Partial<Roster>): Roster => ({
+  ...{ isLeader: true, appliedIndex: 20, members: [0, 2], known: [], entries: [], areReplicated: true },
+  ...fields,
+});
+
+/** The leader of the same cluster, which no longer has server 1. */
+const leader = (fields: Partial<Roster> = {}, history = timeline(20)) =>
+  fellow(0, { hasLeader: true, timeline: history, roster: roster(fields) });
+
+const WAITING = { stage: 'waiting', isUnused: true } as const;
+const ALONE = { stage: 'alone', hasLeader: true, members: [1], electorates: [[1]] } as const;
+const CACHE = { isCache: true };
+const PAIR = { members: [0, 1], electorates: [[0, 1]] };
+const KNOWS_IT = { roster: roster({ known: [memberId(1, 0)] }) };
+
+type Row = [
+  name: string,
+  own: Partial<Local>,
+  answers: Answer[],
+  expected: string,
+  permissions?: Permissions,
+];
+
+// prettier-ignore
+const ROWS: Record<string, Row[]> = {
+  'a server without data': [
+    ['has found nobody', WAITING, [], 'wait'],
+    ['has found its source', WAITING, [source()], 'join'],
+    ['has found another cluster', WAITING, [stranger()], 'wait'],
+    ['has a source that is empty too', WAITING, [source(WAITING)], 'wait'],
+    ['has a source that was replaced', WAITING, [source(), answer(2, 'new', { replaces: ['other'] })], 'wait'],
+    ['has an earlier invitation', { ...WAITING, invitedTo: 'other' }, [], 'join'],
+    ['has the id of a member', WAITING, [source(KNOWS_IT)], 'join'],
+    ['has that id, but no permission', WAITING, [source(KNOWS_IT)], 'wait', NONE],
+    ['has changed files', { ...WAITING, hasChangedFiles: true }, [source()], 'refuse changed-files'],
+  ],
+  'a server that has never held a key': [
+    ['is invited', { ...ALONE, isUnused: true }, [source()], 'rebuild unused'],
+    ['is only visited', { ...ALONE, isUnused: true }, [stranger({ isVisitor: true })], 'stay beside a rival'],
+    ['has a write in its log', { ...ALONE, isUnused: true, hasPendingEntries: true }, [source()], 'stay beside a rival'],
+    ['has got a replicaof', { ...ALONE, isUnused: true }, [], 'rebuild unused', { ...ALL, followsOnly: true }],
+    ['has a source that is invited elsewhere', { isUnused: true }, [source({ ...WAITING, invitedTo: 'third' })], 'rebuild unused'],
+    ['has a source that is invited here', { isUnused: true }, [source({ ...WAITING, invitedTo: 'own' })], 'stay'],
+  ],
+  'a superseded server': [
+    ['has its last write in the successor', {}, [successor({ timeline: timeline(8) })], 'rebuild superseded, keeping'],
+    ['has that proof, but no permission', {}, [successor({ timeline: timeline(8) })], 'refuse superseded', NONE],
+    ['has a later write', {}, [successor({ timeline: timeline(7) })], 'refuse superseded'],
+    ['has a write of another term', {}, [successor({ timeline: timeline(20, 3) })], 'refuse superseded'],
+    ['has a write before the timeline', {}, [successor({ timeline: { terms: [[5, 9]], lastIndex: 20 } })], 'refuse superseded'],
+    ['gets no timeline', {}, [successor()], 'refuse superseded'],
+    ['still has a leader', { hasLeader: true }, [successor()], 'refuse superseded'],
+    ['no longer hears the successor', { doubt: 'superseded' }, [], 'refuse superseded'],
+    ['was discarded by a command', {}, [successor({ discards: ['own'] })], 'rebuild superseded, keeping'],
+    ['is a cache', CACHE, [successor(CACHE)], 'rebuild cache, keeping'],
+    ['is no cache, unlike the successor', {}, [successor(CACHE)], 'refuse superseded'],
+  ],
+  'a server that its leader does not contact': [
+    ['is a member', {}, [leader({ members: [0, 1, 2] })], 'stay'],
+    ['was removed', {}, [leader()], 'rebuild removed'],
+    ['was removed, and has no permission', {}, [leader()], 'refuse removed', NONE],
+    ['is ahead of the one that answers', {}, [leader({ isLeader: false, appliedIndex: 9 }, timeline(9))], 'stay'],
+    ['has another history', {}, [leader({}, timeline(20, 3))], 'refuse diverged'],
+    ['has a verdict', { doubt: 'diverged' }, [leader()], 'refuse diverged'],
+    ['is joining, and expected', { appliedIndex: 0 }, [leader({ entries: [{ id: 1, at: null }] })], 'stay'],
+    ['is joining, and forgotten', { appliedIndex: 0 }, [leader()], 'rebuild unused'],
+  ],
+  'a survivor': [
+    ['only misses the others', CACHE, [], 'stay'],
+    ['has lost one of three voters', {}, [emptied(0)], 'stay'],
+    ['has lost two', {}, [emptied(0), emptied(2)], 'refuse lost-majority'],
+    ['has lost one of two voters', PAIR, [emptied(0)], 'found'],
+    ['is a spare', { ...PAIR, electorates: [[0]] }, [emptied(0)], 'refuse lost-majority'],
+    ['has lost the outgoing voters', { electorates: [[0, 1, 2], [0]] }, [emptied(0)], 'refuse lost-majority'],
+    ['is a cache', CACHE, [emptied(0, CACHE), emptied(2, CACHE)], 'found'],
+    ['is a cache, unlike an emptied server', CACHE, [emptied(0, CACHE), emptied(2)], 'refuse lost-majority'],
+    ['is a cache with a silent member', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE)], 'refuse lost-majority'],
+    ['is the best of a cache', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE), fellow(2)], 'found'],
+    ['is not the best', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE), fellow(2, { logEnd: { term: 3, index: 9 } })], 'stay'],
+    ['finds other data at an address', PAIR, [stranger({ expected: 0 })], 'refuse other-cluster'],
+  ],
+  'a member': [
+    ['has a quorum and a stranger as its source', { hasLeader: true }, [source()], 'stay beside a rival'],
+    ['has no quorum', {}, [source()], 'refuse other-cluster'],
+    ['is about to invite its source', {}, [source({ stage: 'alone', isUnused: true, expected: 0 })], 'stay'],
+    ['has a quorum and changed files', { hasLeader: true, hasChangedFiles: true }, [], 'refuse changed-files'],
+  ],
+};
+
+function outcomeOf([, own, answers, , permissions = ALL]: Row): string {
+  const decision = decide({ ...OWN, ...own }, answers, permissions);
+  if (decision.step === 'refuse') return `refuse ${decision.conflict}`;
+  if (decision.step === 'rebuild') return `rebuild ${decision.reason}${decision.keeps ? ', keeping' : ''}`;
+  return decision.step === 'stay' && decision.rival !== undefined ? 'stay beside a rival' : decision.step;
+}
+
+for (const [subject, rows] of Object.entries(ROWS))
+  test(`the decisions of ${subject}`, () => {
+    assert.deepEqual(
+      rows.map((row) => `${row[0]}: ${outcomeOf(row)}`),
+      rows.map((row) => `${row[0]}: ${row[3]}`),
+    );
+  });
