@@ -23,19 +23,22 @@ export class Answers {
   /** The last invitation that an empty server has accepted, until it has restarted with it. */
   claim: Invitation | undefined;
   readonly #parts: AnswerParts;
-  /** When each empty server has last asked to join. */
-  readonly #applicants = new Map<string, number>();
+  /** When each empty server has first and last asked to join. */
+  readonly #applicants = new Map<string, { readonly firstMs: number; readonly lastMs: number }>();
 
   constructor(parts: AnswerParts) {
     this.#parts = parts;
   }
 
-  /** The number of empty servers that are asking to join. */
+  /** The number of empty servers that are asking to join. One that has changed its address must not count twice, so their times must overlap. */
   get applicants(): number {
     const nowMs = this.#parts.member.parts.clock.monotonicMs();
-    for (const [address, atMs] of this.#applicants)
-      if (nowMs - atMs > FRESH_MS) this.#applicants.delete(address);
-    return this.#applicants.size;
+    for (const [address, { lastMs }] of this.#applicants)
+      if (nowMs - lastMs > FRESH_MS) this.#applicants.delete(address);
+    const all = [...this.#applicants.values()];
+    const askingAt = (atMs: number): number =>
+      all.filter(({ firstMs, lastMs }) => firstMs <= atMs && atMs <= lastMs).length;
+    return Math.max(0, ...all.map(({ firstMs }) => askingAt(firstMs)));
   }
 
   /** `localHost` is the address at which the caller has reached this server. Rejects with a `KvraftError`. */
@@ -90,7 +93,9 @@ export class Answers {
       throw invalid(reason);
     }
     logger.succeeded('replica-files', { step: host });
-    if (this.applicants < VISITORS_MAX) this.#applicants.set(address, clock.monotonicMs());
+    const lastMs = clock.monotonicMs();
+    const { firstMs = lastMs } = this.#applicants.get(address) ?? {};
+    if (this.#applicants.size < VISITORS_MAX) this.#applicants.set(address, { firstMs, lastMs });
     joiner.check();
     if (member.isOver || !hasCluster(member.local)) throw invalid('it has not joined a cluster itself');
     // The new replica would serve what this server does not.
