@@ -6,7 +6,7 @@ import type { Endpoint } from '../../protocols/redis/cluster-view.ts';
 import { LOADING_CLUSTER, type Settlement, type SettleRequest } from '../../protocols/redis/replication.ts';
 import type { ServerAt } from '../announcing.ts';
 import { askToJoin } from '../joiner/admission.ts';
-import type { Decision, Permissions, Rebuild } from '../joiner/decide.ts';
+import { isEmpty, type Decision, type Permissions, type Rebuild } from '../joiner/decide.ts';
 import { Joiner, keyOf, type Source } from '../joiner/joiner.ts';
 import type { Answer, Holdings, Local } from '../joiner/standing.ts';
 import { Answers } from './answers.ts';
@@ -299,11 +299,11 @@ export class ReplicaSource implements Source {
       if (own.stage === 'waiting' || primary.standing.clusterId === own.clusterId)
         this.#files.compareWith(primary.loaded).catch((error: unknown) => this.onOutcome(error));
     if (own.stage === 'joining') this.#completeJoin(own);
+    this.#watchOutage(own);
     if (own.stage !== 'member') return;
     // A load or a recovery has replaced the cluster.
     if (own.clusterId !== '' && own.clusterId !== member.record.clusterId)
       member.remember({ clusterId: own.clusterId, replaces: own.replaces, discards: own.discards });
-    this.#reportOutage(own);
     if (own.hasLeader !== true || this.#isEnlisting) return;
     // An attempt can take seconds, which must not delay a claim. The next tick repeats one that has failed.
     this.#isEnlisting = true;
@@ -323,17 +323,23 @@ export class ReplicaSource implements Source {
     this.onChange();
   }
 
-  /** Scaling down to one server is routine with Redis, so its operator does not expect this. */
-  #reportOutage({ hasLeader, electorates: [voters = []], connected, serverId }: Local): void {
-    const { clock, logger } = this.#parts;
+  /** Scaling down to one server is routine with Redis, so its operator does not expect an outage. */
+  #watchOutage(own: Local): void {
+    const { clock, logger, server, volume } = this.#parts;
+    const { stage, hasLeader, electorates, connected, serverId } = own;
     if (hasLeader === true) this.#ledMs = clock.monotonicMs();
-    const missing = voters.filter((id) => id !== serverId && !connected.includes(id));
-    if (
-      clock.monotonicMs() - this.#ledMs <= OUTAGE_MS ||
-      2 * missing.length < voters.length ||
-      this.isRefusing
-    )
-      return;
+    if (clock.monotonicMs() - this.#ledMs <= OUTAGE_MS || this.isRefusing) return;
+    // Its cluster can be gone. A placeholder says why it cannot join, and an operator can then give that cluster up.
+    if (stage === 'joining' && isEmpty(own))
+      return this.member.restart(() => {
+        if (isEmpty(server.local())) volume.updateMember({ stage: 'waiting' });
+      });
+    const missing = [...new Set(electorates.flat())].filter(
+      (id) => id !== serverId && !connected.includes(id),
+    );
+    const hasQuorum = (voters: readonly number[]): boolean =>
+      2 * voters.filter((id) => missing.includes(id)).length < voters.length;
+    if (electorates.every(hasQuorum)) return;
     this.#ledMs = Infinity;
     logger.error(
       { missing },
