@@ -92,6 +92,8 @@ export type RestoreReply =
   | { readonly status: 'purging'; readonly keys: number }
   /** Another backup is partly restored. */
   | { readonly status: 'other-restore' }
+  /** A live import is writing to the store. */
+  | { readonly status: 'importing' }
   /** The command does not belong to a restore in progress. */
   | { readonly status: 'no-restore' }
   /** The command or its block is malformed, and had no effect. */

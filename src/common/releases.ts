@@ -11,7 +11,7 @@ export const RELEASE = 7;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 2;
+export const DRAFT: number = 3;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -226,6 +226,8 @@ const FEATURES = {
   timeline: 7,
   /** Peers compare their histories in the handshake. */
   comparedHistories: 7,
+  /** A restore can replace the data of a cluster, and its end counts as a change of every key. */
+  replacingRestores: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { Packr } from 'msgpackr/pack';
+import { RESTORE_STEPS } from '../api/restore-status.ts';
 import { BACKUP_TOPICS } from '../api/backup-notes.ts';
 import { limits } from '../common/limits.ts';
 import { RELEASE } from '../common/releases.ts';
@@ -89,6 +90,10 @@ const command: fc.Arbitrary<Command> = fc.oneof(
         fc.record({ command: fc.constant('restore-block' as const), backup, number: uint, block: value }),
         fc.record({ command: fc.constant('restore-end' as const), backup, blocks: uint }),
         fc.constant({ command: 'restore-drop' as const }),
+        fc.record({
+          command: fc.constant('restore-prepare' as const),
+          ...{ step: fc.constantFrom(...RESTORE_STEPS), attempt: uint, after: uint, note: fc.string() },
+        }),
         fc.record({ command: fc.constant('note-backup' as const), takenAtMs: uint }),
         fc.record({ command: fc.constant('note-backup' as const), takenAtMs: uint, everyMs: uint }),
         fc.record({

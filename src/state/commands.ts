@@ -2,6 +2,7 @@ import { packer } from '../base/packer.ts';
 import { RELEASE, supports, type Feature } from '../common/releases.ts';
 import type { ClockReading, Outage } from '../common/state-machine.ts';
 import { BACKUP_TOPICS, NOTE_CHARS_MAX, type BackupNote } from '../api/backup-notes.ts';
+import { RESTORE_NOTE_BYTES_MAX, RESTORE_STEPS, type RestorePreparation } from '../api/restore-status.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from '../api/fields.ts';
 import { keyBytesCeilingAt, longestKeyOf } from './format/key-sizes.ts';
 import { decodeOp, encodeOp } from '../api/op-codec.ts';
@@ -21,10 +22,12 @@ interface Managing {
 /** A key to evict, unless it has been written since. */
 export type Victim = readonly [key: string, version: number];
 
-/** The commands that restore a backup into an empty store. */
+/** The commands that restore a backup. */
 export type RestoreCommand = Managing & RestoreStep;
 
 type RestoreStep =
+  /** From release 7. */
+  | ({ readonly command: 'restore-prepare' } & RestorePreparation)
   | {
       readonly command: 'restore-begin';
       /** The id of the backup. */
@@ -154,6 +157,7 @@ const CODE = {
   /** Like `restoreBeginAt`, with `source`. */
   restoreBeginFrom: 37,
   noteBackups: 38,
+  restorePrepare: 45,
 } as const;
 
 const BACKUP_ID_BYTES = 16;
@@ -188,6 +192,11 @@ export function encodeCommand(command: Command): Uint8Array {
       return packer.pack([CODE.noteMemory, command.server, command.bytes]);
     case 'note-token-use':
       return packer.pack([CODE.noteTokenUse, ...command.tokens.map(encodeKey)]);
+    case 'restore-prepare': {
+      const { step, attempt, after, note } = command;
+      const fields = [RESTORE_STEPS.indexOf(step), attempt, after, encodeKey(note)];
+      return encodeManaging(command, CODE.restorePrepare, ...fields);
+    }
     case 'restore-begin': {
       const { backup, attempt, version, logTimeMs, takenAtMs, source } = command;
       const fields = [idBytes(backup), attempt, version, logTimeMs];
@@ -319,6 +328,7 @@ const GATES: readonly (readonly [Feature, (it: Command) => boolean])[] = [
   ['changeLimit', (it) => 'changeBytesMax' in it],
   ['diskEviction', (it) => 'diskLimit' in it],
   ['requestMemory', (it) => it.command === 'note-memory'],
+  ['replacingRestores', (it) => it.command === 'restore-prepare'],
   ['tokenDetails', (it) => it.command === 'note-token-use'],
   [
     'backupNotes',
@@ -445,6 +455,7 @@ function parseClock([
 
 /** The number of fields in each management command, excluding its code and `access`. */
 const managingFields: ReadonlyMap<unknown, number> = new Map([
+  [CODE.restorePrepare, 4],
   [CODE.restoreBegin, 4],
   [CODE.restoreBeginAt, 5],
   [CODE.restoreBeginFrom, 6],
@@ -477,6 +488,7 @@ function parseManaged(code: unknown, [first, number, ...more]: readonly unknown[
   if (code === CODE.noteArchive)
     return isUint(first) && isUint(number) ? { command: 'note-archive', index: first, timeMs: number } : null;
   if (code === CODE.noteBackups) return parseNote(first, number, more[0]);
+  if (code === CODE.restorePrepare) return parsePreparation(first, number, more[0], more[1]);
   if (code === CODE.raiseVersions) return isUint(first) ? { command: 'raise-versions', above: first } : null;
   if (code === CODE.compact) return isUint(first) ? { command: 'compact', version: first } : null;
   if (!isBytes(first) || first.length !== BACKUP_ID_BYTES || !isUint(number)) return null;
@@ -498,6 +510,18 @@ function parseManaged(code: unknown, [first, number, ...more]: readonly unknown[
   if (code === CODE.restoreBeginAt) return { ...begin, takenAtMs };
   const isCluster = isBytes(source) && source.length === BACKUP_ID_BYTES;
   return isCluster ? { ...begin, takenAtMs, source: Buffer.from(source).toString('hex') } : null;
+}
+
+function parsePreparation(
+  index: unknown,
+  attempt: unknown,
+  after: unknown,
+  note: unknown,
+): ManagingCommand | null {
+  const step = isUint(index) ? RESTORE_STEPS[index] : undefined;
+  if (step === undefined || !isUint(attempt) || !isUint(after)) return null;
+  if (!isBytes(note) || note.length > RESTORE_NOTE_BYTES_MAX) return null;
+  return { command: 'restore-prepare', step, attempt, after, note: Buffer.from(note).toString('latin1') };
 }
 
 function parseNote(index: unknown, number: unknown, text: unknown): ManagingCommand | null {

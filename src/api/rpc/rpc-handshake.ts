@@ -39,6 +39,8 @@ export const feature = {
   acknowledgments: 512,
   /** `backup-note` is supported, and a restore can name the cluster of its backup. */
   backupNotes: 1_024,
+  /** `restore-status` and `restore-prepare` are supported. */
+  replacingRestores: 2_048,
 } as const;
 
 /** Bits in a hello that announce the reply formats, added after the first release, that the client can decode. */

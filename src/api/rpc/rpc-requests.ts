@@ -16,6 +16,7 @@ import { rowOf } from '../operations.ts';
 import type { Fence, Op } from '../ops.ts';
 import * as redis from '../redis/request.ts';
 import type { RedisRequest } from '../redis/request.ts';
+import { RESTORE_NOTE_BYTES_MAX, RESTORE_STEPS, type RestorePreparation } from '../restore-status.ts';
 import type { Credentials } from '../wire/credentials.ts';
 import { allFeatures, feature } from './rpc-handshake.ts';
 
@@ -112,9 +113,10 @@ export interface AccessRequest {
 }
 
 /**
- * The steps that restore a backup into an empty cluster; see `RestoreCommand`. `backup` is the backup's hexadecimal id.
+ * The steps that restore a backup; see `RestoreCommand`. `backup` is the backup's hexadecimal id.
  */
 export type RestoreRequest =
+  | ({ readonly type: 'restore-prepare' } & RestorePreparation)
   | {
       readonly type: 'restore-begin';
       readonly backup: string;
@@ -174,6 +176,7 @@ export type RpcRequest =
   /** Raises the store's version above `above`, before keys are imported from another cluster. */
   | { readonly type: 'raise-versions'; readonly above: number }
   | RestoreRequest
+  | { readonly type: 'restore-status' }
   /**
    * Cancels the request with the same id, which fails with `ABORTED` unless it was already answered. It has
    * no reply of its own.
@@ -428,6 +431,18 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
     decode: (fields) => ({ type: 'restore-end', backup: fields.hex(32), blocks: fields.uint() }),
   },
   'restore-drop': { code: 24, encode: () => [], decode: () => ({ type: 'restore-drop' }) },
+  'restore-status': { code: 34, encode: () => [], decode: () => ({ type: 'restore-status' }) },
+  'restore-prepare': {
+    code: 35,
+    encode: ({ step, attempt, after, note }) => [RESTORE_STEPS.indexOf(step), attempt, after, note],
+    decode: (fields) => ({
+      type: 'restore-prepare',
+      step: fields.choice(RESTORE_STEPS),
+      attempt: fields.uint(),
+      after: fields.uint(),
+      note: fields.text(RESTORE_NOTE_BYTES_MAX),
+    }),
+  },
   redis: {
     code: 27,
     encode: ({ request }) => [

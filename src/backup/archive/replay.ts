@@ -161,7 +161,7 @@ export class Replay implements AsyncDisposable {
   async *backup(highestVersion: number): Chunks {
     // From here on, a death has nothing to do with the log.
     this.#record.discard();
-    if (this.#machine.isHalfRestored)
+    if (this.#machine.restoreStage === 'partial')
       throw new KvraftError(
         'NOT_FOUND',
         `${this.name} cannot be restored, because a restore was in progress at that time`,

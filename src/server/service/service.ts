@@ -1,6 +1,7 @@
 import type { Op } from '../../api/ops.ts';
 import type { RequestOrigin } from '../../api/redis/request.ts';
 import type { Reply } from '../../api/replies.ts';
+import type { RestoreStatus } from '../../api/restore-status.ts';
 import type { ChosenSettings } from '../../api/settings.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { KvraftError } from '../../common/errors.ts';
@@ -275,6 +276,18 @@ export class Service {
           else done(outcome);
         };
     this.#replica.readBarrier(deadlineMs + allowanceMs, ended, this.#incompleteRestore, sender);
+  }
+
+  /** Calls back with the current status of restores, for an administrator. Unlike a read, this also works during a restore. */
+  readRestoreStatus(
+    principal: Principal,
+    deadlineMs: number,
+    done: (status: RestoreStatus | KvraftError) => void,
+  ): void {
+    const request = { type: 'admin', action: 'restore', isStep: true } as const;
+    this.#authorizer.catchUp(deadlineMs, (error) =>
+      principal.guard.run(done, error ?? this.check(principal, request) ?? this.#machine.restoreStatus),
+    );
   }
 
   /** Executes at least one operation, in order, in the server's own session. For clients that have no session. */

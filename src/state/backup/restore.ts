@@ -1,6 +1,7 @@
 import { tooNew } from '../../api/operations.ts';
 import { DEFAULT_DATABASES } from '../../api/collections/commands.ts';
 import { withNote, type BackupReport, type RestoreOrigin } from '../../api/backup-notes.ts';
+import type { RestorePreparation, RestoreStatus } from '../../api/restore-status.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { limits } from '../../common/limits.ts';
@@ -18,6 +19,7 @@ import {
 import type { ArchiveProgress, ManagingCommand, RestoreCommand } from '../commands.ts';
 import { keyBytesCeilingAt } from '../format/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
+import type { Leases } from '../leases/leases.ts';
 import { namespaces } from '../format/namespaces.ts';
 import { MetadataEntry, readMetadata } from '../format/metadata.ts';
 import {
@@ -69,7 +71,7 @@ export const isHalfRestored = (state: Pick<StateStorage, 'get'>): boolean =>
 
 /** The progress of the current restore, or the final state of the last one. */
 interface RestoreState {
-  /** The id of the backup. */
+  /** The id of the backup. It is empty between `clear` and the begin command. */
   readonly backup: string;
   /** Chosen at random by the client, so that a late duplicate of its begin command does not start another restore. */
   readonly attempt: number;
@@ -92,6 +94,15 @@ interface RestoreState {
   readonly isOver: boolean;
   /** The id of a collection whose pages have arrived, but not yet its record. */
   readonly collection?: number | undefined;
+  /** Set if the restore replaces earlier data. The cluster then keeps its users, quotas and settings. From release 7. */
+  readonly replaces?: true;
+  /** The note of `clear`. */
+  readonly note?: string;
+}
+
+/** The latest hold. It stays after its end, so that a late duplicate of its command has no effect. */
+interface Hold extends Pick<RestorePreparation, 'attempt' | 'note'> {
+  readonly isOver: boolean;
 }
 
 /** The recorded progress of a continuous backup. */
@@ -112,6 +123,7 @@ interface RestoredParts {
   readonly hash: StateHash;
   readonly keys: KeySpace;
   readonly removal: Removal;
+  readonly leases: Leases;
   readonly access: Access;
   readonly quotas: Quotas;
   readonly settings: Settings;
@@ -126,7 +138,8 @@ interface RestoredParts {
 
 /**
  * Restores a backup into an empty store, with one log command per block. Reads and writes are rejected until
- * the restore completes, so that partial data is never mistaken for the whole.
+ * the restore completes, so that partial data is never mistaken for the whole. A store with data is first held,
+ * so that the client can copy it, and then cleared.
  *
  * Keys keep their versions. New versions start far above anything written after the backup was taken, so a
  * version or fencing token that a client remembers from that time never matches different data.
@@ -134,6 +147,8 @@ interface RestoredParts {
 export class Restore {
   readonly #parts: RestoredParts;
   readonly #metadata: MetadataEntry<RestoreState>;
+  readonly #hold: MetadataEntry<Hold>;
+  readonly #restoredVersion: MetadataEntry<number>;
   readonly #lastBackup: MetadataEntry<{ readonly takenAtMs: number }>;
   readonly #archived: MetadataEntry<Archived | null>;
   readonly #schedule: MetadataEntry<BackupSchedule | null>;
@@ -143,6 +158,8 @@ export class Restore {
   constructor(parts: RestoredParts) {
     this.#parts = parts;
     this.#metadata = new MetadataEntry(parts.storage, parts.hash, NAME);
+    this.#hold = new MetadataEntry(parts.storage, parts.hash, 'restoreHold');
+    this.#restoredVersion = new MetadataEntry(parts.storage, parts.hash, 'restoredVersion');
     this.#lastBackup = new MetadataEntry(parts.storage, parts.hash, 'backup');
     this.#archived = new MetadataEntry(parts.storage, parts.hash, 'archived');
     this.#schedule = new MetadataEntry(parts.storage, parts.hash, 'backupSchedule');
@@ -174,9 +191,44 @@ export class Restore {
     return archivedMs > (takenAtMs ?? 0) ? archivedMs : takenAtMs;
   }
 
-  /** True while a backup is only partly restored. */
+  /** True while the store refuses clients. */
   get isInFlight(): boolean {
-    return this.#metadata.value?.isOver === false;
+    return this.stage !== 'none';
+  }
+
+  get stage(): RestoreStatus['stage'] {
+    if (this.#metadata.value?.isOver === false) return 'partial';
+    return this.#hold.value?.isOver === false ? 'held' : 'none';
+  }
+
+  /** True between `clear` and the begin command, which waits for the removal of the earlier records. */
+  get isClearing(): boolean {
+    return this.stage === 'partial' && this.#metadata.value?.backup === '';
+  }
+
+  /** The version at which the last restore ended, or 0. Restored keys have lower versions, although they have changed then. */
+  get restoredVersion(): number {
+    return this.#restoredVersion.value ?? 0;
+  }
+
+  get status(): RestoreStatus {
+    const { keys, redis, liveImport } = this.#parts;
+    const { stage, attempt } = this;
+    const { backup = '', note = '' } = (stage === 'partial' && this.#metadata.value) || {};
+    const databases = redis
+      .databasesToVisit(redis.reservedDatabases)
+      .map((database) => [database, redis.keyCount(database) ?? 0] as const);
+    return {
+      stage,
+      attempt,
+      backup,
+      note: stage === 'held' ? (this.#hold.value as Hold).note : note,
+      version: keys.version,
+      isImporting: liveImport.isActive,
+      keys: keys.count,
+      databases: databases.filter(([, count]) => count > 0),
+      libraries: redis.libraries.catalog.libraries.length,
+    };
   }
 
   /** Identifies the last restore; 0 if there has been none. */
@@ -186,6 +238,8 @@ export class Restore {
 
   load(): void {
     this.#metadata.load();
+    this.#hold.load();
+    this.#restoredVersion.load();
     this.#lastBackup.load();
     this.#archived.load();
     this.#schedule.load();
@@ -214,6 +268,8 @@ export class Restore {
         if (this.isInFlight) return { status: 'half-restored' };
         keys.raise(command.above);
         return { status: 'noted' };
+      case 'restore-prepare':
+        return this.#prepare(command, stampMs);
       case 'restore-begin':
         return this.#begin(command, stampMs);
       case 'restore-block':
@@ -234,6 +290,51 @@ export class Restore {
     if (index === 0 && this.report !== null) this.#report.value = null;
   }
 
+  #prepare(preparation: RestorePreparation, stampMs: number): RestoreReply {
+    const { step, attempt, note } = preparation;
+    if (step === 'clear') return this.#clear(preparation, stampMs);
+    const isOwn = this.#hold.value?.attempt === attempt;
+    if (step === 'release') {
+      // A hold that has timed out can still arrive after its release.
+      if (isOwn || this.stage !== 'held') this.#hold.value = { attempt, note: '', isOver: true };
+    } else if (!isOwn) {
+      if (this.stage === 'partial') return { status: 'other-restore' };
+      if (this.#parts.liveImport.isActive) return { status: 'importing' };
+      this.#hold.value = { attempt, note, isOver: false };
+    }
+    return this.#reply();
+  }
+
+  #release(): void {
+    this.#hold.value = { attempt: (this.#hold.value as Hold).attempt, note: '', isOver: true };
+  }
+
+  #clear({ attempt, after, note }: RestorePreparation, stampMs: number): RestoreReply {
+    const { keys, removal, redis, leases } = this.#parts;
+    const { stage } = this;
+    const state = this.#metadata.value;
+    if (this.attempt === attempt) return this.#reply();
+    // The sender's copy is complete only if its hold has lasted until now.
+    if (stage === 'held' ? this.#hold.value?.attempt !== attempt : this.attempt !== after)
+      return { status: 'other-restore' };
+    if (stage === 'none' && keys.count > 0)
+      return { status: 'not-empty', keys: keys.count, isRestored: false };
+    if (stage === 'partial') this.#drop(stampMs);
+    if (stage === 'held') {
+      this.#release();
+      removal.flush(stampMs);
+      redis.libraries.replace(new Catalog());
+      for (const [id] of leases.living(stampMs)) leases.revoke(id, stampMs);
+    }
+    const replaces = stage === 'held' || (stage === 'partial' && state?.replaces === true);
+    this.#metadata.value = {
+      ...{ backup: '', attempt, next: 0, shiftMs: 0, isOver: false },
+      ...{ takesAccess: false, takesQuotas: false, access: null, note },
+      ...(replaces && { replaces }),
+    };
+    return this.#reply();
+  }
+
   #begin(
     {
       backup,
@@ -249,7 +350,8 @@ export class Restore {
     const state = this.#metadata.value;
     if (state !== null && !state.isOver && state.backup === backup) return this.#reply();
     if (state?.attempt === attempt) return this.#reply();
-    if (this.isInFlight) return { status: 'other-restore' };
+    const cleared = this.isClearing ? state : null;
+    if (this.isInFlight && cleared === null) return { status: 'other-restore' };
     if (keys.count > 0) {
       return {
         status: 'not-empty',
@@ -261,7 +363,9 @@ export class Restore {
       return { status: 'purging', keys: keys.flushedCount };
     // Cancel any delayed flush, which was meant for the previous keys.
     removal.flushAtMs = Infinity;
+    const { replaces = false, note } = cleared ?? {};
     const stages =
+      !replaces &&
       supports(this.#parts.release(), 'replacedUsers') &&
       !access.isEmpty &&
       (keys.version === 0 || access.roles.has(AWAITING_RESTORE));
@@ -273,11 +377,13 @@ export class Restore {
       this.#origin.value = source === undefined ? null : { clusterId: source, atMs: nowMs };
     this.#metadata.value = {
       ...{ backup, attempt, next: 0, shiftMs: stampMs - logTimeMs, isOver: false },
-      ...{ takesAccess: access.isEmpty, takesQuotas: quotas.isEmpty, access: null },
+      ...{ takesAccess: !replaces && access.isEmpty, takesQuotas: !replaces && quotas.isEmpty, access: null },
       ...(supports(this.#parts.release(), 'functions') &&
         redis.libraries.catalog.libraries.length === 0 && { takesLibraries: true }),
       ...(stages && { staged: [] }),
       ...(takenAtMs !== undefined && { ageMs: Math.max(0, nowMs - takenAtMs) }),
+      ...(replaces && { replaces }),
+      ...(note !== undefined && { note }),
     };
     return this.#reply();
   }
@@ -303,7 +409,7 @@ export class Restore {
       else if (key === SETTINGS_KEY)
         access = JSON.parse(Buffer.from(value).toString('utf8')) as AccessSettings;
       else if (key.startsWith(namespaces.quota)) this.#restoreQuota(key, value, state, stampMs);
-      else if (key === REPLICATED_SETTINGS_KEY) this.#parts.settings.restore(savedSettings(value) ?? {});
+      else if (key === REPLICATED_SETTINGS_KEY) this.#restoreSettings(value, state);
       else if (key === SWITCHED_KEY) this.#parts.liveImport.restore(decodeSwitched(value) ?? []);
       else if (key === RESERVED_KEY) this.#parts.databaseCount.reserve(decodeReserved(value) ?? 0);
       else if (state.takesAccess) this.#parts.access.restore(key, value, state.shiftMs);
@@ -322,8 +428,19 @@ export class Restore {
       if (state.staged !== undefined) this.#replaceAccess(state, state.staged);
       this.#parts.databaseCount.afterRestore();
       this.#metadata.value = { ...state, isOver: true, staged: undefined };
+      if (supports(this.#parts.release(), 'replacingRestores')) this.#publish();
     }
     return this.#reply();
+  }
+
+  /** Starts the history at the restored keys. The skipped version wakes all watches and blocked commands. */
+  #publish(): void {
+    const { keys } = this.#parts;
+    keys.raise(keys.version + 1);
+    // The history has the state after each of its changes, so without this one, the first write of a client could not be undone.
+    keys.beginTransaction(1);
+    keys.announce(null);
+    this.#restoredVersion.value = keys.version;
   }
 
   /** Replaces the users in one step, if they only stand in for those of the backup. Authentication stays enabled. */
@@ -342,8 +459,12 @@ export class Restore {
     } else if (isAwaited) access.change({ action: 'remove-role', role: AWAITING_RESTORE }, 0);
   }
 
-  /** Aborts the restore in progress and empties the store. */
+  /** Aborts the restore in progress and empties the store. A held store keeps its data. */
   #drop(stampMs: number): RestoreReply {
+    if (this.stage === 'held') {
+      this.#release();
+      return this.#reply();
+    }
     const state = this.#metadata.value;
     if (state === null || state.isOver) return { status: 'no-restore' };
     this.#parts.removal.flush(stampMs);
@@ -414,6 +535,10 @@ export class Restore {
     keys.turnOnRedis();
     redis.pages.lastId = Math.max(redis.pages.lastId, id);
     return redis.pages;
+  }
+
+  #restoreSettings(bytes: Uint8Array, { replaces }: RestoreState): void {
+    if (replaces !== true) this.#parts.settings.restore(savedSettings(bytes) ?? {});
   }
 
   #restoreQuota(key: StateKey, bytes: Uint8Array, { takesQuotas }: RestoreState, stampMs: number): void {

@@ -38,6 +38,11 @@ export class BackupWriter {
     await this.#write(this.#json('head', head));
   }
 
+  /** Takes the place of `begin` if the head depends on the entries. Another writer must then begin the backup. */
+  skipHead(): void {
+    this.#number++;
+  }
+
   /** Adds a block of entries (kv/backup-block.ts). Resolves when the next block can be added. */
   async add(block: Uint8Array): Promise<void> {
     const entries = decodeBlock(block);

@@ -22,6 +22,8 @@ const names = [
   'reservedDatabases',
   'restore',
   'restoredFrom',
+  'restoredVersion',
+  'restoreHold',
   'tombstones',
   'settings',
 ] as const;

@@ -109,13 +109,14 @@ export class Removal {
 
   /**
    * Removes one batch of the records that expiry has hidden, and one of flushed or deleted records. The latter
-   * examines at most `purges` records.
+   * examines at most `purges` records, and is repeated for further `batches`.
    */
-  run(stampMs: number, options: KvOptions, purges: number): void {
+  run(stampMs: number, options: KvOptions, purges: number, batches = 1): void {
     if (this.#waitingSinceMs === 0) this.#keys.expiringWrites = 0;
     if (stampMs >= this.#removalDueMs) this.#removeEnded(stampMs, options);
     this.#waitingSinceMs = this.#hasEnded ? this.#waitingSinceMs || stampMs : 0;
-    if (purges > 0 && stampMs >= (this.nextPurgeMs ?? Infinity)) this.#purge(stampMs, options, purges);
+    if (purges > 0 && stampMs >= (this.nextPurgeMs ?? Infinity))
+      for (let batch = 0; batch < batches; batch++) this.#purge(stampMs, options, purges);
     this.#keys.forgetHidden();
   }
 

@@ -1,5 +1,6 @@
 import type { DatedReport } from '../../api/redis/import.ts';
 import { withTexts, type BackupReport, type RestoreOrigin } from '../../api/backup-notes.ts';
+import type { RestoreStatus } from '../../api/restore-status.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { assert } from '../../base/assert.ts';
 import { supports, type Feature } from '../../common/releases.ts';
@@ -271,9 +272,22 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.quotas.matching('')[0]?.limits.bytes ?? null;
   }
 
-  /** True while a backup is only partly restored, and the state must not be read. */
+  /** True from the first step of a restore to its end. Clients must not read the state meanwhile. */
   get isHalfRestored(): boolean {
     return this.#parts.restore.isInFlight;
+  }
+
+  get restoreStage(): RestoreStatus['stage'] {
+    return this.#parts.restore.stage;
+  }
+
+  get restoreStatus(): RestoreStatus {
+    return this.#parts.restore.status;
+  }
+
+  /** See `Restore.restoredVersion`. */
+  get restoredVersion(): number {
+    return this.#parts.restore.restoredVersion;
   }
 
   /** Identifies the last restore; 0 if there has been none. */
@@ -656,9 +670,14 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   #batch(batch: BatchCommand, stampMs: number): Reply {
-    this.#parts.maintenance.writtenMs = stampMs;
-    if (this.isHalfRestored) return { status: 'half-restored' };
     const { session, number, lowest, access, isServer = false, ops } = batch;
+    if (this.isHalfRestored) {
+      // A refusal says that the batch had no effect, which is false for a repeat of one from before the restore.
+      const isRepeat =
+        supports(this.#release, 'replacingRestores') && this.preview(session, number, lowest) === 'repeated';
+      if (!isRepeat) return { status: 'half-restored' };
+    }
+    this.#parts.maintenance.writtenMs = stampMs;
     if (!this.#mayUse({ session, user: access?.user ?? 0 })) {
       // A batch sent before there were users can be retried, unless it was already executed: its results have
       // no known owner.

@@ -2,6 +2,7 @@ import { supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { Access } from '../access/access.ts';
 import type { AtomicRemoval } from '../keys/atomic-removal.ts';
+import type { Restore } from '../backup/restore.ts';
 import type { ExpireCommand } from '../commands.ts';
 import type { DiskLimit } from '../eviction/disk-limit.ts';
 import type { Eviction } from '../eviction/eviction.ts';
@@ -27,6 +28,8 @@ import type { Sessions } from '../sessions/sessions.ts';
  */
 const PURGED_DURING_WRITES = 200;
 const QUIET_AFTER_MS = 250;
+/** A restore refuses all clients until the replaced data is removed, so one command then removes this many batches. */
+const CLEARING_BATCHES = 4;
 
 interface MaintenanceParts {
   readonly storage: StateStorage;
@@ -47,6 +50,7 @@ interface MaintenanceParts {
   readonly space: FileSpace;
   readonly nearlyFull: MetadataEntry<boolean>;
   readonly changeLimit: ChangeLimit;
+  readonly restore: Pick<Restore, 'isClearing'>;
 }
 
 /**
@@ -129,11 +133,12 @@ export class Maintenance {
     if (oldestRedis !== undefined) this.#parts.history.compactRedis(oldestRedis);
     const before = keys.count;
     this.#parts.atomicRemoval.expire(stampMs);
-    removal.run(stampMs, options, scans === false ? 0 : purges);
+    const batches = this.#parts.restore.isClearing ? CLEARING_BATCHES : 1;
+    removal.run(stampMs, options, scans === false ? 0 : purges, batches);
     this.#parts.eviction.run(victims, stampMs);
     if (diskLimit !== undefined) this.#parts.diskLimit.set(diskLimit, stampMs);
     access.expireDue(stampMs);
-    redis.removeDiscarded(stampMs);
+    redis.removeDiscarded(stampMs, batches);
     if (scans !== false) {
       migration.run(stampMs, options);
       this.#parts.expiryMigration.run(stampMs, options);

@@ -140,6 +140,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     fieldRemoval,
     atomicRemoval,
     changeLimit: base.changeLimit,
+    restoredVersion: (): number => restore.restoredVersion,
     pastAt: (version) => new PastCollections(past, withheld, version),
     release: host.release,
   });
@@ -162,7 +163,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     txn,
     redisExecutor,
     liveImport,
-    maintenance: new Maintenance({ ...state, eviction, diskLimit: new DiskLimit(state) }),
+    maintenance: new Maintenance({ ...state, eviction, restore, diskLimit: new DiskLimit(state) }),
     restore,
   };
 }

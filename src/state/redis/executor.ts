@@ -114,6 +114,8 @@ interface ExecutorParts {
   readonly access: AccessView;
   readonly settings: Settings;
   readonly storage: StateStorage;
+  /** See `Restore.restoredVersion`. */
+  readonly restoredVersion: () => number;
   readonly pastAt: (version: number) => PastKeys;
   /** Returns the cluster version. */
   readonly release: () => number;
@@ -476,6 +478,7 @@ export class RedisExecutor {
   /** A hidden field counts as a change, because it may have expired since the key was watched. */
   #hasChanged({ key, version, existed }: WatchedKey, recordOf: Context['record']): boolean {
     const { state, keys, fieldRemoval } = this.#parts;
+    if (version < this.#parts.restoredVersion()) return true;
     const record = recordOf(key);
     if (record === undefined) return existed || state.mayBeCreatedAfter(key, version);
     return !existed || recordVersion(record) > version || fieldRemoval.isDue(record, keys.goneThroughMs);

@@ -233,9 +233,10 @@ export class RedisState implements DatabaseObserver {
     return this.pages.discardedCount === 0 ? null : this.#removalDueMs;
   }
 
-  removeDiscarded(stampMs: number): void {
+  removeDiscarded(stampMs: number, batches = 1): void {
     if ((this.nextMs ?? Infinity) > stampMs) return;
-    this.pages.removeDiscarded();
+    for (let batch = 0; batch < batches && this.pages.discardedCount > 0; batch++)
+      this.pages.removeDiscarded();
     this.#removalDueMs = stampMs + REMOVAL_INTERVAL_MS;
   }
 

@@ -307,6 +307,14 @@ const entries: Readonly<
     text: '',
   })),
   'raise-versions': request('admin', [], () => ({ type: 'raise-versions', above: 1 })),
+  'restore-status': request('admin', ['unaudited'], () => ({ type: 'restore-status' })),
+  'restore-prepare': request('admin', [], () => ({
+    type: 'restore-prepare',
+    step: 'release',
+    attempt: 1,
+    after: 0,
+    note: '',
+  })),
   'restore-begin': request(
     'admin',
     [],

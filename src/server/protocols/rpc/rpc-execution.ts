@@ -14,7 +14,7 @@ import type { Peer } from '../../service/access/peer.ts';
 import { RpcAdmin } from './rpc-admin.ts';
 import { RpcBackups } from './rpc-backups.ts';
 import { RpcReads } from './rpc-reads.ts';
-import { restore } from './rpc-restores.ts';
+import { restore, restoreStatus } from './rpc-restores.ts';
 import { RpcResults } from './rpc-results.ts';
 import { RpcWatches } from './rpc-watches.ts';
 import { AUTHENTICATED, type ClientCommand, type CommandOutcome } from '../../service/kv-service.ts';
@@ -63,6 +63,8 @@ const openToAll: { readonly [Type in RpcRequestType]: boolean } = {
   'backup-progress': false,
   'backup-note': false,
   'raise-versions': false,
+  'restore-status': false,
+  'restore-prepare': false,
   'restore-begin': false,
   'restore-block': false,
   'restore-end': false,
@@ -182,11 +184,14 @@ export class RpcExecution {
       case 'backup-progress':
       case 'backup-note':
       case 'raise-versions':
+      case 'restore-prepare':
       case 'restore-begin':
       case 'restore-block':
       case 'restore-end':
       case 'restore-drop':
         return restore(this.#setup.service, this.principal, call, request);
+      case 'restore-status':
+        return restoreStatus(this.#setup.service, this.principal, call);
       case 'cancel':
         this.#backups.close(id);
         this.#watches.cancel(id);

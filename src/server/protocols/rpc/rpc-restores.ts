@@ -1,7 +1,8 @@
 import { invalid, KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
-import { supports } from '../../../common/releases.ts';
+import { releaseOf, supports } from '../../../common/releases.ts';
 import type { ManagingCommand } from '../../../state/commands.ts';
+import { IMPORT_RUNNING } from '../../../api/restore-status.ts';
 import type { Reply } from '../../../api/replies.ts';
 import { encodeReply } from '../../../api/rpc/rpc-replies.ts';
 import type { RestoreRequest, RpcRequest } from '../../../api/rpc/rpc-requests.ts';
@@ -15,6 +16,30 @@ type Request =
       RpcRequest,
       { readonly type: 'backup-taken' | 'backup-progress' | 'backup-note' | 'raise-versions' }
     >;
+
+/** A longer list would not fit into the reply. */
+const DATABASES_LISTED_MAX = 100;
+
+const cannotReplace = (release: number): KvraftError =>
+  new KvraftError(
+    'UNSUPPORTED_VERSION',
+    `replacing the data needs cluster version ${releaseOf('replacingRestores')}, but it is ${release}: finish the upgrade`,
+  );
+
+export function restoreStatus(service: KvService, principal: Principal, call: RpcCall): void {
+  service.readRestoreStatus(principal, call.deadlineMs, (status) => {
+    const { release } = service.store;
+    if (status instanceof KvraftError) call.fail(status);
+    else if (!supports(release, 'replacingRestores')) call.fail(cannotReplace(release));
+    else
+      call.answer(
+        encodeReply.describe(
+          call.id,
+          JSON.stringify({ ...status, databases: status.databases.slice(0, DATABASES_LISTED_MAX) }),
+        ),
+      );
+  });
+}
 
 /** Executes a step of a restore, or records a backup, through the log. Steps are idempotent. */
 export function restore(service: KvService, principal: Principal, call: RpcCall, request: Request): void {
@@ -56,6 +81,10 @@ function commandOf(request: Request, release: number): ManagingCommand {
     }
     case 'raise-versions':
       return { command: 'raise-versions', above: request.above };
+    case 'restore-prepare': {
+      const { type: command, ...fields } = request;
+      return { command, ...fields };
+    }
     case 'restore-begin': {
       const { type: command, takenAtMs, source, ...fields } = request;
       const hasTime = takenAtMs !== undefined && supports(release, 'clusterClock');
@@ -90,6 +119,8 @@ function refusalOf(reply: Reply, release: number): KvraftError {
     }
     case 'other-restore':
       return new KvraftError('RESTORING', 'another backup has been partially restored here');
+    case 'importing':
+      return invalid(IMPORT_RUNNING);
     case 'no-restore':
       return new KvraftError('NOT_FOUND', 'no restore of this backup is in progress');
     default: {

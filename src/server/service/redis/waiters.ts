@@ -172,7 +172,10 @@ export class Waiters {
 
   /** Returns true if a waiter's attempt to take an element is in flight. */
   readonly #serve = (key: string, waiters: ReadonlySet<Waiter>): boolean => {
-    const found = this.#hub.machine.redis.peek(key);
+    const { redis, restoreStage, restoredVersion } = this.#hub.machine;
+    // The end of the restore runs every queue.
+    if (restoreStage === 'partial') return false;
+    const found = redis.peek(key);
     // Reading a stream takes nothing from its other readers.
     let left = found?.type === 'stream' ? Infinity : (found?.length ?? 0);
     const available = left;
@@ -181,7 +184,7 @@ export class Waiters {
       const triedAt = this.#triedAt.get(waiter) ?? null;
       const isUsable = found?.type === waiter.type;
       if (isUsable ? left <= 0 : !waiter.needsKey) continue;
-      if (isUsable && triedAt !== null && found.version <= triedAt) continue;
+      if (isUsable && triedAt !== null && Math.max(found.version, restoredVersion) <= triedAt) continue;
       const { group } = waiter;
       if (isUsable && group !== undefined) {
         const backlog = backlogs.get(group.name) ?? backlogOf(this.#hub.machine, key, group);

@@ -106,7 +106,10 @@ export class ClientCommands {
     if (command.command === 'batch') return proposer.spaceRefusal(command.ops);
     // A restore bypasses the transactions that enforce the space reserve and the alarms.
     const isBlock = command.command === 'restore-block';
-    if (!isBlock && command.command !== 'restore-begin') return null;
+    const isStart =
+      command.command === 'restore-begin' ||
+      (command.command === 'restore-prepare' && command.step !== 'release');
+    if (!isBlock && !isStart) return null;
     return machine.alarms.active.length > 0 || (isBlock && machine.isNearlyFull) ? nearlyFull() : null;
   }
 
@@ -181,6 +184,8 @@ function requestOf(command: ClientCommand): AccessRequest {
     case 'note-archive':
     case 'note-backups':
       return { type: 'admin', action: 'backup-taken', target: '', isStep: true };
+    case 'restore-prepare':
+      return { type: 'admin', action: command.command, target: command.step };
     default: {
       const name = command.command;
       const target = name === 'compact' ? String(command.version) : '';
