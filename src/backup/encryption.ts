@@ -92,12 +92,22 @@ export async function loadRecipients({
 export async function loadIdentities(files: readonly string[] = []): Promise<Decrypter | null> {
   if (files.length === 0) return null;
   const decrypter = new (await import('age-encryption')).Decrypter();
-  for (const file of files) {
-    const keys = keysInFile(file).filter(({ text }) => !text.startsWith('age1'));
-    for (const key of required(keys, `${file} contains no secret key`))
-      addKey(key, 'a complete age secret key (AGE-SECRET-KEY-1…)', (text) => decrypter.addIdentity(text));
-  }
+  for (const key of files.flatMap(secretKeysIn))
+    addKey(key, 'a complete age secret key (AGE-SECRET-KEY-1…)', (text) => decrypter.addIdentity(text));
   return decrypter;
+}
+
+const secretKeysIn = (file: string): Key[] =>
+  required(
+    keysInFile(file).filter(({ text }) => !text.startsWith('age1')),
+    `${file} contains no secret key`,
+  );
+
+/** The public keys for files that `loadIdentities` has accepted. */
+export async function recipientsOf(files: readonly string[] = []): Promise<string[]> {
+  if (files.length === 0) return [];
+  const { identityToRecipient } = await import('age-encryption');
+  return Promise.all(files.flatMap(secretKeysIn).map(({ text }) => identityToRecipient(text)));
 }
 
 /** Decrypts a stream if its content is encrypted. Throws `STORE_DAMAGED` if it was altered or truncated. */

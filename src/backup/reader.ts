@@ -1,3 +1,4 @@
+import { isRdb } from '../api/export/load-formats.ts';
 import { invalid, KvraftError, messageOf } from '../common/errors.ts';
 import { decodeBlock, type BackupEntry } from '../state/backup/backup-block.ts';
 import {
@@ -95,8 +96,10 @@ async function checkMagic(source: ByteSource, name: string): Promise<void> {
   const isOfEtcd = (await source.take(BBOLT_MAGIC.length))?.equals(BBOLT_MAGIC) === true;
   const hint = magic.startsWith('{')
     ? ': use kvraft load for JSON lines written by kvraft export'
-    : isOfEtcd
-      ? ': it is an etcd snapshot. Restore it into etcd, then run kvraft import etcd'
-      : '';
+    : isRdb(Buffer.from(magic, 'latin1'))
+      ? ': it is an RDB file. kvraft restore takes only a local one, and only as a whole; kvraft load adds its keys to a cluster'
+      : isOfEtcd
+        ? ': it is an etcd snapshot. Restore it into etcd, then run kvraft import etcd'
+        : '';
   throw invalid(`${name} is not a kvraft backup${hint}`);
 }

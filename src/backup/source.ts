@@ -1,5 +1,5 @@
 import { invalid, KvraftError } from '../common/errors.ts';
-import { withSourceFile } from '../common/source-file.ts';
+import { withSourceFile, type SourceFile } from '../common/source-file.ts';
 import { Archive, type ReplayOptions } from './archive/archive.ts';
 import { ownerOf, type ListedBackup } from './catalog.ts';
 import { decrypted, loadIdentities } from './encryption.ts';
@@ -15,19 +15,35 @@ export interface BackupSource {
   readonly name: string;
   /** Whether it was selected as the newest backup of a directory. */
   readonly isSelected: boolean;
+  /** Whether it was converted from Redis's files. */
+  readonly isConverted: boolean;
   /** The stored bytes that have been read since it was last opened, before decryption. */
   bytesRead(): number;
   /** Reads it from the start. Throws if another backup has replaced it since the first call. */
   open(): Promise<BackupFile>;
 }
 
-interface SourceOptions extends ReplayOptions {
+/** The inputs of a conversion, besides the files. */
+export interface Conversion {
+  /** The keys that have expired by this time are left out. */
+  readonly nowMs: number;
+  /** The last version of the cluster that gets the keys. */
+  readonly version: number;
+}
+
+export interface ConvertedBackup extends Disposable {
+  read(): Chunks;
+}
+
+export interface SourceOptions extends ReplayOptions {
   /** Called before the log of a continuous backup is replayed, which can take minutes. */
   readonly beforeReplay?: () => Promise<void>;
   readonly identity?: readonly string[] | undefined;
   readonly signal?: AbortSignal;
   /** Copies a pipe to a temporary file, still encrypted, so that it can be opened more than once. */
   readonly isRepeatable?: boolean;
+  /** With `isRepeatable`: converts a local file, or a directory without backups. It returns null for anything but Redis's files. */
+  readonly convert?: (source: SourceFile) => Promise<ConvertedBackup | null>;
 }
 
 /**
@@ -43,7 +59,11 @@ export async function withSource<T>(
   const isPointInTime = (options.to ?? options.fromCluster ?? options.skipEntry) !== undefined;
   const finished = new AbortController();
   const signal = AbortSignal.any([finished.signal, ...(options.signal ? [options.signal] : [])]);
-  const useStream = (name: string, read: () => Chunks, isSelected = false): Promise<T> => {
+  const useStream = (
+    name: string,
+    read: () => Chunks,
+    { isSelected = false, isConverted = false } = {},
+  ): Promise<T> => {
     let id: string | undefined;
     let bytesRead = 0;
     async function* counting(): Chunks {
@@ -70,7 +90,13 @@ export async function withSource<T>(
       if (file.head.id === id) return file;
       throw invalid(`${name} was replaced after it was verified`);
     };
-    return use({ name, isSelected, open, bytesRead: () => bytesRead });
+    return use({ name, isSelected, isConverted, open, bytesRead: () => bytesRead });
+  };
+  const useConverted = async (file: SourceFile, otherwise: () => Promise<T>): Promise<T> => {
+    using converted = (await options.convert?.(file)) ?? null;
+    return await (converted === null
+      ? otherwise()
+      : useStream(file.name, () => converted.read(), { isConverted: true }));
   };
   const useDirectory = async (storage: Storage): Promise<T> => {
     const archive = await Archive.open(storage, decrypter, signal);
@@ -84,11 +110,15 @@ export async function withSource<T>(
         (each) => each.clusterId.startsWith(clusterId ?? '') && each.end.version > 0,
       ) ?? {};
     if (newest !== undefined && (newest.claims[0]?.timeMs ?? newest.takenAtMs) > (end?.timeMs ?? -Infinity))
-      return useStream(storage.prefix + newest.name, () => storage.read(newest.name), true);
-    if (end === undefined && !isPointInTime) throw withoutBackup(storage);
+      return useStream(storage.prefix + newest.name, () => storage.read(newest.name), { isSelected: true });
+    if (end === undefined && !isPointInTime) {
+      const { backups, timelines } = archive.inventory;
+      if (isUrl(location) || backups.length + timelines.length > 0) throw withoutBackup(storage);
+      return useConverted({ path: location, name: location }, () => Promise.reject(withoutBackup(storage)));
+    }
     await options.beforeReplay?.();
     await using state = await archive.replay(options);
-    return await useStream(state.name, () => state.backup(archive.highestVersion), true);
+    return await useStream(state.name, () => state.backup(archive.highestVersion), { isSelected: true });
   };
   const useStored = async (path: string, label?: string): Promise<T> => {
     const { storage, name } = await openLocation(path, signal);
@@ -103,7 +133,9 @@ export async function withSource<T>(
       );
     if (isPointInTime) return await useDirectory(await openStorage(location, signal));
     if (options.isRepeatable && !isUrl(location) && !isDirectory(location))
-      return await withSourceFile(location, signal, ({ path, name }) => useStored(path, name));
+      return await withSourceFile(location, signal, (file) =>
+        useConverted(file, () => useStored(file.path, file.name)),
+      );
     return await (location === '-' ? useStream('standard input', () => process.stdin) : useStored(location));
   } finally {
     // An unfinished download would keep the process alive.

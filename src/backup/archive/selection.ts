@@ -21,6 +21,8 @@ const TRANSACTION_VERSIONS_MAX = 1e9;
 export interface Point {
   readonly by: 'timeMs' | 'version' | 'index';
   readonly value: number;
+  /** Present if the user has specified the time as a duration before now. */
+  readonly agoMs?: number;
 }
 
 export interface PointSelection {

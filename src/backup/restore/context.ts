@@ -1,7 +1,7 @@
 /** What a full restore and the restore of a prefix share. */
 import type { Client } from '../../client/index.ts';
 import { versionAfter } from '../../client/restorer.ts';
-import type { Progress } from '../../common/reporter.ts';
+import type { Progress, Reporter } from '../../common/reporter.ts';
 import type { BackupHead } from '../../state/backup/format.ts';
 import type { BackupSource } from '../source.ts';
 import type { VerifiedBackup } from '../verify.ts';
@@ -12,6 +12,7 @@ export interface Restoring {
   readonly signal: AbortSignal;
   readonly source: BackupSource;
   readonly backup: VerifiedBackup;
+  readonly reporter: Reporter;
   readonly progress: Progress;
   readonly info: (message: string) => void;
   readonly warn: (warning: string) => void;

@@ -1,5 +1,6 @@
-/** Restores a whole backup into an empty cluster. */
-import { randomInt } from 'node:crypto';
+/** Restores a whole backup in the place of a cluster's data. */
+import type { DataSummary, RestoreStatus } from '../../api/restore-status.ts';
+import { versionAfter } from '../../api/version-margin.ts';
 import { retry } from '../../base/retry.ts';
 import { parseReply, type RpcRestore } from '../../api/rpc/rpc-replies.ts';
 import { counted } from '../../base/counted.ts';
@@ -8,23 +9,36 @@ import { KvClient } from '../../client/kv-client.ts';
 import { Restorer } from '../../client/restorer.ts';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import { ADMIN, AWAITING_RESTORE } from '../../state/access/access.ts';
-import { wallTimeOf } from '../../state/backup/format.ts';
+import { wallTimeOf, type BackupHead } from '../../state/backup/format.ts';
 import { namespaces } from '../../state/format/namespaces.ts';
 import { ask, promised } from '../promised.ts';
 import type { BackupFile } from '../reader.ts';
 import type { VerifiedBackup } from '../verify.ts';
 import { versionFloorOf, type RestoreEffects, type Restoring } from './context.ts';
 import { protectionWarnings, warnOfLostProtection } from './protection.ts';
+import {
+  clearCluster,
+  hasOnlyDeletedKeys,
+  newAttempt,
+  NotStarted,
+  REMOVAL_POLL_MS,
+  REMOVAL_WAIT,
+  replacementOf,
+  type Replacement,
+  type ReplaceRules,
+} from './replace.ts';
+import type { RestoreNote } from './status.ts';
 
 /** The timeout for each block. It is long because the disks of a quorum may need to catch up. */
 const STEP_MS_MAX = 60_000;
 /** The maximum number of blocks in flight. */
 const AHEAD = 8;
-const REMOVAL_POLL_MS = 250;
-const ATTEMPT_MAX = 2 ** 48 - 1;
 
 export interface FullPreview extends RestoreEffects {
   readonly kind: 'full-preview';
+  readonly summary: DataSummary;
+  /** Null if the restore would need no confirmation. */
+  readonly replacement: Replacement | null;
   /** The number of users that would be restored. */
   readonly users: number;
   readonly enablesAuthentication: boolean;
@@ -35,7 +49,15 @@ export interface FullRestore extends RestoreEffects {
   readonly isResumed: boolean;
 }
 
-/** Throws if the cluster has keys, unless they are those of an interrupted restore. */
+/** How a full restore treats what the cluster has. */
+export interface Destination {
+  /** As of the command's start. Null if the cluster is too old to replace its data. */
+  readonly status: RestoreStatus | null;
+  readonly note: RestoreNote;
+  readonly rules: ReplaceRules;
+}
+
+/** For a cluster that cannot replace its data: throws if it has keys, unless they are those of an interrupted restore. */
 export async function requireEmptyOrResumable(client: Client, signal: AbortSignal): Promise<void> {
   // The cluster refuses this request during a restore.
   const isServing = await client.access.list({ signal }).then(
@@ -52,37 +74,44 @@ async function requireEmpty(client: Client, signal: AbortSignal): Promise<void> 
   const { keys } = await client.status({ signal });
   if (keys === 0 || (await hasOnlyDeletedKeys(client, signal))) return;
   const message = `the cluster has ${counted(keys, 'key')}, but a full restore requires an empty cluster`;
-  throw explained(new KvraftError('EXISTS', message));
-}
-
-/** A cluster counts the keys of a mass deletion until it has removed their records in the background. */
-async function hasOnlyDeletedKeys(client: Client, signal: AbortSignal): Promise<boolean> {
-  try {
-    await using keys = client.keys({ limit: 1, signal });
-    return (await keys[Symbol.asyncIterator]().next()).done === true && !keys.isPartial;
-  } catch (error) {
-    if (hasCode(error, 'PERMISSION_DENIED')) return false;
-    throw error;
-  }
+  throw explained(new KvraftError('EXISTS', message), null);
 }
 
 /** Fails if the cluster would refuse the restore because of its keys or the user's permissions. */
-export async function previewWhole({ client, signal, backup, warn }: Restoring): Promise<FullPreview> {
+export async function previewWhole(
+  restoring: Restoring,
+  { status, note, rules }: Destination,
+): Promise<FullPreview> {
+  const { client, signal, backup, warn } = restoring;
+  const replacement = status && (await replacementOf(restoring, status, note, rules));
+  const { summary, totals, head } = backup;
+  const effects = {
+    kind: 'full-preview',
+    restored: totals.keys,
+    versionsAbove: versionFloorIn(status, head),
+    summary,
+    replacement,
+  } as const;
+  // The cluster does not list its users during a restore.
+  if (status !== null && status.stage !== 'none')
+    return { ...effects, users: 0, enablesAuthentication: false };
   const access = await client.access.list({ signal }).catch((error: unknown) => {
-    throw error instanceof KvraftError && error.code === 'RESTORING' ? explained(error) : error;
+    throw hasCode(error, 'RESTORING') ? explained(error, status) : error;
   });
   if (access.isOn && !isAdministrator(access))
     throw new KvraftError('PERMISSION_DENIED', 'a full restore requires an administrator');
-  await requireEmpty(client, signal);
-  const takesUsers = takesUsersOf(backup, access, (await client.status({ signal })).version);
+  if (status === null) await requireEmpty(client, signal);
+  const takesUsers =
+    replacement === null && takesUsersOf(backup, access, (await client.status({ signal })).version);
   if (!takesUsers)
     for (const warning of await protectionWarnings(client, backup, true, signal)) warn(warning);
   const users = takesUsers ? backup.userNames.length : 0;
-  const enablesAuthentication = takesUsers && backup.requiresLogin && !access.isOn;
-  const { keys: restored } = backup.totals;
-  const versionsAbove = versionFloorOf(backup.head);
-  return { kind: 'full-preview', restored, versionsAbove, users, enablesAuthentication };
+  return { ...effects, users, enablesAuthentication: takesUsers && backup.requiresLogin && !access.isOn };
 }
+
+/** The versions jump ahead of the cluster's own too, which is how a continuous backup notices the restore. */
+const versionFloorIn = (status: RestoreStatus | null, head: BackupHead): number =>
+  Math.max(versionFloorOf(head), versionAfter(status?.version ?? 0, 0, 0));
 
 /** Predicts the decision of `state/backup/restore.ts`. */
 function takesUsersOf(
@@ -102,31 +131,34 @@ function isAdministrator({ user, users, roles }: AccessInfo): boolean {
   return roles.some(({ name, manage }) => own.includes(name) && manage.includes(''));
 }
 
-export async function restoreWhole(restoring: Restoring): Promise<FullRestore> {
+export async function restoreWhole(
+  restoring: Restoring,
+  { status: first, note, rules }: Destination,
+): Promise<FullRestore> {
   const { client, signal, source, backup, progress, info } = restoring;
   const { keys: total } = backup.totals;
   const onProgress = (keys: number): void => progress.update(keys, total);
-  const onWait = (): void => info('waiting until the cluster has removed its deleted keys');
+  const onWait = (): void => info(REMOVAL_WAIT);
   try {
-    const { version, firstBlock } = await restoreAll(client, await source.open(), {
-      signal,
-      onProgress,
-      onWait,
-    });
+    const status = first && (await clearCluster(restoring, note, rules));
+    const version = versionFloorIn(status, backup.head);
+    const firstBlock = await restoreAll(client, await source.open(), { version, signal, onProgress, onWait });
     await warnOfLostProtection(restoring, true);
-    return { kind: 'full', restored: total, versionsAbove: version, isResumed: firstBlock !== 0 };
+    const hasBegun = status?.backup === backup.head.id;
+    const versionsAbove = hasBegun ? status.version : version;
+    return { kind: 'full', restored: total, versionsAbove, isResumed: hasBegun || firstBlock !== 0 };
   } catch (error) {
-    throw explained(error);
+    throw explained(error, first);
   }
 }
 
 /** Appends advice on what to do next, depending on the error code. */
-function explained(error: unknown): unknown {
-  if (!(error instanceof KvraftError)) return error;
+function explained(error: unknown, status: RestoreStatus | null): unknown {
+  if (!(error instanceof KvraftError) || error instanceof NotStarted) return error;
   const { code, outcome, retryable } = error;
   const next =
     code === 'EXISTS'
-      ? 'use --prefix "" to restore all keys alongside the existing ones'
+      ? `${status === null ? 'to replace them, finish the upgrade; or ' : ''}use --prefix "" to restore all keys alongside the existing ones`
       : code === 'RESTORING'
         ? 'resume that restore, or abandon it with kvraft restore --discard'
         : ['UNSUPPORTED_VERSION', 'INVALID_ARGUMENT', 'UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(code)
@@ -137,6 +169,8 @@ function explained(error: unknown): unknown {
 }
 
 interface RestoreAllOptions {
+  /** All new versions are greater than this one. */
+  readonly version: number;
   readonly signal: AbortSignal;
   /** Receives the number of keys restored so far. */
   readonly onProgress: (keys: number) => void;
@@ -144,19 +178,11 @@ interface RestoreAllOptions {
   readonly onWait: () => void;
 }
 
-interface SentBackup {
-  /** All new versions are greater than this one. */
-  readonly version: number;
-  /** The block at which this run started: 0, unless it resumed an interrupted restore. */
-  readonly firstBlock: number;
-}
-
-/** Restores a backup into an empty cluster, or resumes an interrupted restore. */
-async function restoreAll(client: Client, file: BackupFile, options: RestoreAllOptions): Promise<SentBackup> {
-  const { signal, onProgress } = options;
+/** Restores a backup into an empty cluster, or resumes an interrupted restore. Resolves with the number of the first block that it has sent. */
+async function restoreAll(client: Client, file: BackupFile, options: RestoreAllOptions): Promise<number> {
+  const { version, signal, onProgress } = options;
   const { core, clock } = KvClient.partsOf(client);
   const { id, logTimeMs } = file.head;
-  const version = versionFloorOf(file.head);
   const restorer = new Restorer(core, clock, STEP_MS_MAX, {
     id,
     version,
@@ -181,7 +207,7 @@ async function restoreAll(client: Client, file: BackupFile, options: RestoreAllO
   }
   await Promise.all(inFlight);
   await promised<null>(signal, (done) => restorer.end(number, done));
-  return { version, firstBlock };
+  return firstBlock;
 }
 
 /** Starts or resumes the restore, as soon as the cluster has removed the records of its deleted keys. */
@@ -190,7 +216,7 @@ async function begin(
   restorer: Restorer,
   { signal, onWait }: RestoreAllOptions,
 ): Promise<RpcRestore> {
-  const attempt = randomInt(ATTEMPT_MAX);
+  const attempt = newAttempt();
   // The cluster reports the records of a flush with OVERLOADED, and those of a deleted range as keys.
   const isRemoving = async (error: unknown): Promise<boolean> =>
     hasCode(error, 'OVERLOADED') || (hasCode(error, 'EXISTS') && (await hasOnlyDeletedKeys(client, signal)));
@@ -201,7 +227,7 @@ async function begin(
   });
 }
 
-/** Abandons an interrupted restore, and deletes its data. */
+/** Abandons an interrupted restore, and deletes what it has restored. */
 export async function discardRestore(client: Client, signal: AbortSignal): Promise<void> {
   await ask(client, signal, { type: 'restore-drop' }, parseReply.restore);
 }

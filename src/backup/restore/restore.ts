@@ -1,11 +1,17 @@
+import { createHash } from 'node:crypto';
+import { resolve } from 'node:path';
+import type { RestoreStatus } from '../../api/restore-status.ts';
 import type { Client } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { RequestPosition } from '../../common/fatal-request.ts';
+import { releaseOf } from '../../common/releases.ts';
 import type { Reporter } from '../../common/reporter.ts';
+import type { SourceFile } from '../../common/source-file.ts';
 import type { PointSelection } from '../archive/selection.ts';
 import type { MergeRules } from './merge.ts';
 import type { Existing } from './prefix-keys.ts';
-import { withSource } from '../source.ts';
+import { withSource, type Conversion, type ConvertedBackup, type SourceOptions } from '../source.ts';
+import { isUrl } from '../storage/location.ts';
 import { verifyBackup, type VerifiedBackup } from '../verify.ts';
 import type { Restoring } from './context.ts';
 import {
@@ -16,6 +22,8 @@ import {
   type FullRestore,
 } from './full.ts';
 import { restoreSome, type PrefixRestore } from './prefix.ts';
+import { hasData, type ReplaceRules } from './replace.ts';
+import { noteIn, type RestoreNote } from './status.ts';
 
 export interface RestoreRequest extends PointSelection {
   /** Restores only the keys with this prefix. Default: the whole backup. */
@@ -39,41 +47,96 @@ export type RestoreResult = Outcome & {
   readonly takenAt: string | null;
 };
 
-/** Verifies the backup at `location`, and restores it or a part of it. */
-export async function restoreBackup(
+type Setup = RestoreRequest & { readonly reporter: Reporter; readonly signal: AbortSignal };
+
+export interface ClusterRestore extends Setup {
+  /** The result of `restoreStatusOf`. */
+  readonly status: RestoreStatus | null;
+  readonly rules: ReplaceRules;
+  /** See `SourceOptions.convert`. `begin` throws if the cluster cannot take Redis's files. */
+  readonly convertRedis: (source: SourceFile, begin: () => Conversion) => Promise<ConvertedBackup | null>;
+}
+
+/** Restores the keys with a prefix from the backup at `location`. */
+export const restoreKeys = (
   client: Client,
   location: string,
-  options: RestoreRequest & MergeRules & { readonly reporter: Reporter; readonly signal: AbortSignal },
+  options: Setup & MergeRules & { readonly prefix: string },
+): Promise<RestoreResult> =>
+  withVerified(client, location, options, (restoring) =>
+    restoreSome(restoring, { prefix: options.prefix, into: options.into }, options),
+  );
+
+/** Replaces the cluster's data with the backup or Redis's files at `location`. */
+export function restoreCluster(
+  client: Client,
+  location: string,
+  options: ClusterRestore,
+): Promise<RestoreResult> {
+  const { signal, status, rules, dryRun } = options;
+  const note = noteFor(location, options);
+  const to =
+    options.to?.agoMs === undefined
+      ? options.to
+      : { ...options.to, value: note.startedMs - options.to.agoMs };
+  const beforeReplay = async (): Promise<void> => {
+    if (status === null) await requireEmptyOrResumable(client, signal);
+    else if (await hasData(client, status, signal)) rules.requireConfirmable(status.keys);
+  };
+  const begin = (): Conversion => {
+    if (status !== null) return { nowMs: note.startedMs, version: note.version };
+    throw new KvraftError(
+      'UNSUPPORTED_VERSION',
+      `restoring Redis's files needs cluster version ${releaseOf('replacingRestores')}: finish the upgrade, or use kvraft load`,
+    );
+  };
+  const convert: SourceOptions['convert'] = (file) => options.convertRedis(file, begin);
+  return withVerified(client, location, { ...options, to, beforeReplay, convert }, (restoring) =>
+    (dryRun ? previewWhole : restoreWhole)(restoring, { status, note, rules }),
+  );
+}
+
+function withVerified(
+  client: Client,
+  location: string,
+  options: Setup & Pick<SourceOptions, 'beforeReplay' | 'convert'>,
+  restore: (restoring: Restoring) => Promise<Outcome>,
 ): Promise<RestoreResult> {
   const { reporter, signal } = options;
   // As notices, these warnings are also available as JSON.
   const warn = (warning: string): void => reporter.notice(`warning: ${warning}`);
-  const beforeReplay = async (): Promise<void> => {
-    if (options.prefix === undefined) await requireEmptyOrResumable(client, signal);
-  };
-  return withSource(location, { ...options, isRepeatable: true, beforeReplay }, async (source) => {
+  return withSource(location, { ...options, isRepeatable: true }, async (source) => {
     if (source.isSelected) reporter.info(`${options.dryRun ? 'reading' : 'restoring'} ${source.name}`);
     // Verify the whole file first, so that nothing is restored from a damaged backup.
     const backup = await verifyBackup(source);
     if (source.isSelected && options.to === undefined && backup.totals.keys === 0) throw withoutKeys(backup);
     const info = (message: string): void => reporter.info(message);
     const progress = reporter.progress('restoring', 'keys');
+    const restoring = { client, signal, source, backup, reporter, progress, info, warn };
     try {
-      return {
-        location: backup.name,
-        takenAt: backup.head.takenAt,
-        ...(await restore({ client, signal, source, backup, progress, info, warn }, options)),
-      };
+      return { location: backup.name, takenAt: takenAtOf(restoring), ...(await restore(restoring)) };
     } finally {
       progress.end();
     }
   });
 }
 
-function restore(restoring: Restoring, request: RestoreRequest & MergeRules): Promise<Outcome> {
-  const { prefix, into, dryRun } = request;
-  if (prefix !== undefined) return restoreSome(restoring, { prefix, into }, request);
-  return dryRun ? previewWhole(restoring) : restoreWhole(restoring);
+/** The load reports the age of Redis's files itself. */
+export const takenAtOf = ({ source, backup }: Restoring): string | null =>
+  source.isConverted ? null : backup.head.takenAt;
+
+/** A repeated command keeps the time of its first run, so that a duration in `--to` means the same moment. */
+function noteFor(location: string, { to, fromCluster, skipEntry, status }: ClusterRestore): RestoreNote {
+  const point = to?.agoMs ?? [to?.by, to?.value];
+  const source = isUrl(location) || location === '-' ? location : resolve(location);
+  const request = createHash('sha256')
+    .update(JSON.stringify([source, point, fromCluster, skipEntry]))
+    .digest('hex');
+  const earlier = noteIn(status);
+  if (earlier?.request === request)
+    return { request, startedMs: earlier.startedMs, version: earlier.version };
+  const startedMs = to?.agoMs === undefined ? Date.now() : to.value + to.agoMs;
+  return { request, startedMs, version: status?.version ?? 0 };
 }
 
 /** Restoring an empty state would only discard the history, from which a flush can still be undone. */

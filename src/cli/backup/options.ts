@@ -38,10 +38,8 @@ function parsePoint(text: string): Point {
 
 export function pointOf(moment: Moment): Point {
   if (typeof moment === 'number') return { by: 'version', value: moment };
-  return {
-    by: 'timeMs',
-    value: moment instanceof Date ? moment.getTime() : Math.max(0, Date.now() - moment.ago),
-  };
+  if (moment instanceof Date) return { by: 'timeMs', value: moment.getTime() };
+  return { by: 'timeMs', value: Math.max(0, Date.now() - moment.ago), agoMs: moment.ago };
 }
 
 export const pointOption = (name: string, description: string): Option =>

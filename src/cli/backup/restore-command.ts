@@ -17,11 +17,20 @@ import {
 } from './options.ts';
 import { findOwnBackup } from './own-backup.ts';
 import { existingChoices } from '../../backup/restore/prefix-keys.ts';
+import { Replacing, type ReplacingOptions } from './replacing.ts';
 import { printResult, reporterFor } from './restore-report.ts';
 import { discardRestore } from '../../backup/restore/full.ts';
-import { restoreBackup, type RestoreRequest } from '../../backup/restore/restore.ts';
+import {
+  restoreCluster,
+  restoreKeys,
+  type ClusterRestore,
+  type RestoreRequest,
+} from '../../backup/restore/restore.ts';
+import { noteIn, restoreStatusOf } from '../../backup/restore/status.ts';
 
-interface RestoreOptions extends RestoreRequest, DatabaseOptions {
+interface RestoreOptions extends RestoreRequest, DatabaseOptions, Omit<ReplacingOptions, 'identity'> {
+  readonly skipUnsupported?: true;
+  readonly allowTruncated?: true;
   readonly intoDb?: number;
   readonly json?: true;
   readonly discard?: true;
@@ -38,16 +47,22 @@ const WORDING = {
 export function registerRestore(program: Command, session: ClientSession): void {
   session
     .addOptions(withExitCodes(program.command('restore'), { ...clientExitCodes, 3: 'the backup is damaged' }))
-    .summary('restore a backup')
-    .description('restore a backup into an empty cluster, or restore the keys with one prefix')
+    .summary('restore backup or dump')
+    .description(
+      "replace the cluster's data with a backup or with Redis's files, or restore the keys with one prefix",
+    )
     .argument(
       '[file]',
-      "a file, directory, ssh://host/path or s3://bucket/path, or - for standard input (default: the cluster's continuous backup)",
+      "a backup or a directory of them, also at ssh://host/path or s3://bucket/path; an RDB file, append-only file or data directory of Redis; or - for standard input (default: the cluster's continuous backup)",
     )
+    .option('-y, --yes', "replace the cluster's data without asking for confirmation")
     .option(
-      '--prefix <prefix>',
-      'restore only keys with this prefix ("" for all); the cluster need not be empty',
+      '--keep-in <directory>',
+      "where to keep a backup of the replaced data (default: replaced in the server's volume, or else the working directory)",
     )
+    .option('--skip-unsupported', "restore Redis's files without what kvraft cannot represent or read")
+    .option('--allow-truncated', 'accept an append-only file that ends within a command')
+    .option('--prefix <prefix>', 'restore only keys with this prefix ("" for all), and leave the others')
     .option('--into <prefix>', 'with --prefix: replace that prefix with this one in the restored keys')
     .addOption(
       databaseOption(
@@ -76,13 +91,16 @@ export function registerRestore(program: Command, session: ClientSession): void 
     )
     .addOption(new Option('--dry-run', 'report what would change, and change nothing').conflicts('discard'))
     .addOption(identityOption())
-    .option('--discard', 'abandon an interrupted restore and delete its data')
+    .option('--discard', 'abandon an interrupted restore and delete what it has restored')
     .option('-q, --quiet', 'print only errors and warnings')
     .addOption(jsonOption().conflicts('discard'))
     .addHelpText(
       'after',
       '\nTo resume an interrupted full restore, run the same command again. The cluster' +
         '\nrejects other clients until the restore is complete.' +
+        '\n\nTo replace all data with a dump, or with the state of ten minutes ago:' +
+        '\n  kvraft restore nightly.rdb' +
+        '\n  kvraft restore /backups/ --to 10m' +
         '\n\nTo restore a queue from Redis database 0 into database 1:' +
         '\n  kvraft restore old.kvb --db 0 --prefix bull:mail: --into-db 1',
     )
@@ -91,21 +109,30 @@ export function registerRestore(program: Command, session: ClientSession): void 
       const naming = new KeyNaming(typed.intoDb ?? typed.db);
       checkOptions(file, options);
       const action: ClientAction = async (client, signal) => {
-        if (options.discard) return discard(client, signal);
+        const replacing = new Replacing(options, signal);
+        if (options.discard) return discard(client, replacing, signal);
+        const { json, quiet, prefix } = options;
+        const status = prefix === undefined ? await restoreStatusOf(client, signal) : null;
         const location = file ?? (await findOwnBackup(client, command.opts(), signal));
-        const { json, quiet } = options;
         const reporter = reporterFor(naming, { json, quiet: quiet ?? json });
         const advise = adviceOf(client, signal, WORDING);
-        const restore = () => restoreBackup(client, location, { ...options, reporter, signal, advise });
-        const result = await (options.dryRun ? restore() : warningOfEvictions(client, restore)).catch(
-          (error: unknown) => {
-            throw naming.inError(error);
-          },
-        );
+        const setup = { ...options, reporter, signal };
+        const convertRedis: ClusterRestore['convertRedis'] = async (source, begin) =>
+          (await import('../../migration/load/convert.ts')).convertRedisFiles(source, begin, setup);
+        const restore = () =>
+          prefix === undefined
+            ? restoreCluster(client, location, { ...setup, status, rules: replacing, convertRedis })
+            : restoreKeys(client, location, { ...setup, prefix, advise });
+        const isRestoring = status !== null && status.stage !== 'none';
+        const result = await (
+          options.dryRun ? restore() : warningOfEvictions(client, restore, isRestoring)
+        ).catch((error: unknown) => {
+          throw naming.inError(error);
+        });
         await printResult(
           session,
           result,
-          { ...options, decidedBy: '--existing keep, --existing replace or --into' },
+          { ...options, kept: replacing.kept, decidedBy: '--existing keep, --existing replace or --into' },
           naming,
         );
       };
@@ -134,7 +161,7 @@ export function withStoredPrefixes<Options extends Destination>(options: Options
 
 function checkOptions(
   file: string | undefined,
-  { prefix, into, existing, discard, to }: RestoreOptions,
+  { prefix, into, existing, discard, to, keepIn }: RestoreOptions,
 ): void {
   const refuse = (fault: string): never => {
     throw invalid(fault);
@@ -145,14 +172,21 @@ function checkOptions(
   if (file === undefined && prefix !== undefined && to === undefined)
     refuse("without a file, --prefix and --db read the cluster's continuous backup, and require --to");
   if (existing !== undefined && prefix === undefined)
-    refuse('--existing requires --prefix, because a full restore needs an empty cluster');
+    refuse('--existing requires --prefix, because a full restore replaces all keys');
+  if (keepIn !== undefined && prefix !== undefined)
+    refuse('--keep-in applies only to a full restore, without --prefix and --db');
   if (into !== undefined && prefix === undefined)
     refuse('--into requires --prefix, the part of each key that it replaces');
   if (into !== undefined && into === prefix)
     refuse('--into is the same as --prefix: omit it to restore the keys in place');
 }
 
-async function discard(client: Client, signal: AbortSignal): Promise<void> {
+async function discard(client: Client, replacing: Replacing, signal: AbortSignal): Promise<void> {
+  const status = await restoreStatusOf(client, signal);
   await discardRestore(client, signal);
-  console.error('discarded the interrupted restore: the cluster is empty');
+  console.error(
+    `discarded the interrupted restore: the cluster ${status?.stage === 'held' ? 'has its earlier data' : 'is empty'}`,
+  );
+  const { kept } = noteIn(status) ?? {};
+  if (kept !== undefined) replacing.onKept(kept);
 }

@@ -1,19 +1,25 @@
 /** What a restore has changed, or would change in a dry run. */
+import type { DataSummary } from '../../api/restore-status.ts';
 import { ageText } from '../../base/age-text.ts';
 import { counted } from '../../base/counted.ts';
 import { lineText } from '../../base/escape.ts';
 import type { Comparison, KeyGroup } from '../../backup/restore/prefix-keys.ts';
+import type { Replacement } from '../../backup/restore/replace.ts';
 import type { RestoreRequest, RestoreResult } from '../../backup/restore/restore.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { ClientSession } from '../connection/session.ts';
 import type { KeyNaming } from '../keys/key-naming.ts';
 import { createReporter } from '../program/reporter.ts';
 
+const DATABASES_SHOWN_MAX = 8;
+
 interface Shown extends Pick<RestoreRequest, 'into' | 'existing' | 'dryRun'> {
   readonly json?: true;
   readonly quiet?: true;
   /** The options that decide what happens to keys with a different value. */
   readonly decidedBy: string;
+  /** The copy of the data that a full restore has replaced, and the command that restores it. */
+  readonly kept?: { readonly location: string; readonly command: string } | null;
 }
 
 /** Its notices name keys as the user does. */
@@ -45,6 +51,9 @@ function reportText(result: RestoreResult, { into, existing, decidedBy }: Shown,
       return `restored ${keys}${result.isResumed ? ', resuming an interrupted restore' : ''}${above}`;
     case 'full-preview':
       return [
+        ...(result.replacement === null
+          ? []
+          : replacementLines(result.replacement, result.location, result.takenAt, result.summary)),
         `would restore ${keys}`,
         ...(result.users > 0 ? [`would restore ${counted(result.users, 'user')}`] : []),
         ...(result.enablesAuthentication ? ['would enable authentication'] : []),
@@ -66,7 +75,7 @@ function reportText(result: RestoreResult, { into, existing, decidedBy }: Shown,
   }
 }
 
-function reportJson(result: RestoreResult, { dryRun }: Shown, naming: KeyNaming): string {
+function reportJson(result: RestoreResult, { dryRun, kept = null }: Shown, naming: KeyNaming): string {
   const { location, takenAt, restored, versionsAbove } = result;
   return JSON.stringify({
     dryRun: dryRun === true,
@@ -74,7 +83,9 @@ function reportJson(result: RestoreResult, { dryRun }: Shown, naming: KeyNaming)
     takenAt,
     restored,
     versionsAbove,
+    ...(result.kind === 'full' && { kept }),
     ...(result.kind === 'full-preview' && {
+      replaced: result.replacement?.current.keys ?? 0,
       users: result.users,
       enablesAuthentication: result.enablesAuthentication,
     }),
@@ -83,6 +94,33 @@ function reportJson(result: RestoreResult, { dryRun }: Shown, naming: KeyNaming)
       conflict: result.conflict && naming.inMessage(result.conflict),
     }),
   });
+}
+
+/** Compares the cluster's data with that of the source called `name`. */
+export function replacementLines(
+  { current, keepIn }: Replacement,
+  name: string,
+  takenAt: string | null,
+  next: DataSummary,
+): string[] {
+  const age = takenAt === null ? '' : `, as of ${ageText(Date.now() - Date.parse(takenAt))} ago`;
+  return [
+    `This replaces all data of the cluster with ${name}${age}.`,
+    `  now:    ${summaryText(current)}`,
+    `  after:  ${summaryText(next)}`,
+    keepIn === null
+      ? 'The current data is only a part of another restore, which has not finished.'
+      : `The current data is first copied to ${keepIn}. Users, quotas and settings stay.`,
+    'The cluster refuses reads and writes until the restore is complete.',
+  ];
+}
+
+function summaryText({ keys, databases, libraries }: DataSummary): string {
+  const shown = databases.slice(0, DATABASES_SHOWN_MAX).map(([database, count]) => `db${database}: ${count}`);
+  const list = [...shown, ...(databases.length > shown.length ? ['…'] : [])].join(', ');
+  const functions =
+    libraries === 0 ? '' : `, ${libraries} function ${libraries === 1 ? 'library' : 'libraries'}`;
+  return `${counted(keys, 'key')}${list && ` (${list})`}${functions}`;
 }
 
 function destinationText(into: string, naming: KeyNaming): string {

@@ -4,7 +4,7 @@ import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { timeText } from '../../backup/archive/timelines.ts';
 import { backupFactsOf } from '../../backup/cluster-notes.ts';
 import { InterruptedMerge, planMerge, runMerge, type MergeRules } from '../../backup/restore/merge.ts';
-import { restoreBackup, type RestoreRequest, type RestoreResult } from '../../backup/restore/restore.ts';
+import { restoreKeys, type RestoreRequest, type RestoreResult } from '../../backup/restore/restore.ts';
 import { counted } from '../../base/counted.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { requireDatabase } from '../../client/databases.ts';
@@ -72,7 +72,7 @@ export async function undoFlush(
   const fromBackup = async (location: string): Promise<RestoreResult> => {
     const { formerClusterIds = [] } = await backupFactsOf(client, signal);
     const ownClusters = [client.clusterId, ...formerClusterIds];
-    return restoreBackup(client, location, { ...request, to: pointOf(to), ownClusters, optionsFor });
+    return restoreKeys(client, location, { ...request, to: pointOf(to), ownClusters, optionsFor });
   };
   const restore = async (): Promise<RestoreResult> => {
     const { backup } = options;

@@ -2,9 +2,13 @@ import { lineText } from '../../base/escape.ts';
 import type { Client, QuotaInfo } from '../../client/index.ts';
 import { hasCode } from '../../common/errors.ts';
 
-/** Runs a command that copies data into the cluster, and then warns about each quota that may have evicted some of it. */
-export async function warningOfEvictions<T>(client: Client, copy: () => Promise<T>): Promise<T> {
-  const before = await evictingQuotas(client);
+/** Runs a command that copies data into the cluster, and then warns about each quota that may have evicted some of it. A cluster that `isRestoring` would not list its quotas before. */
+export async function warningOfEvictions<T>(
+  client: Client,
+  copy: () => Promise<T>,
+  isRestoring = false,
+): Promise<T> {
+  const before = isRestoring ? new Map<string, QuotaInfo>() : await evictingQuotas(client);
   const result = await copy();
   for (const [prefix, { keys, bytes, eviction }] of await evictingQuotas(client)) {
     const isAbove = [keys, bytes].some(({ used, max }) => used > (max ?? Infinity));

@@ -15,7 +15,7 @@ import { databaseOption } from '../keys/key-naming.ts';
 import type { ClientSession } from '../connection/session.ts';
 import { invalid } from '../../common/errors.ts';
 import { withSourceFile, type SourceFile } from '../../common/source-file.ts';
-import { withUncompressed } from './uncompressed.ts';
+import { withUncompressed } from '../../migration/load/uncompressed.ts';
 
 interface LoadFlags {
   readonly again?: boolean;

@@ -13,7 +13,7 @@ import { databasePrefix } from '../../api/redis/request.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import { poll } from '../../base/retry.ts';
 import { KvraftError } from '../../common/errors.ts';
-import type { Store } from '../../replication/store/store.ts';
+import type { HeldState, Store } from '../../replication/store/store.ts';
 import { HeldKeys } from '../../state/backup/held-keys.ts';
 import type { BulkLoad } from '../../state/machine/bulk-load.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
@@ -54,6 +54,16 @@ export class DirectRedis implements DirectWrites {
   /** Includes the expired keys. */
   get keyCount(): number {
     return this.#target.machine.keyCount;
+  }
+
+  /** The lowest number of databases that includes all keys. */
+  get neededDatabases(): number {
+    return (this.#target.machine.restoreStatus.databases.at(-1)?.[0] ?? 0) + 1;
+  }
+
+  /** The log time for reading a held state. A key that had expired before the cluster's start has the log time 1. */
+  get stampMs(): number {
+    return Math.max(1, this.#target.machine.stampMs);
   }
 
   /** See `BulkLoad.put`. Call `keepPace` regularly. */
@@ -105,14 +115,17 @@ export class DirectRedis implements DirectWrites {
     }
   }
 
+  /** Saves the state, and holds it until the caller closes the result. */
+  async hold(): Promise<HeldState> {
+    await this.#checkpoint();
+    return this.#target.store.holdState();
+  }
+
   /** Yields all keys that have not expired. They can be changed meanwhile. */
   async *parts(): AsyncGenerator<KeyPart[], void> {
-    const { machine, store } = this.#target;
-    await this.#checkpoint();
-    const held = store.holdState();
+    const held = await this.hold();
     try {
-      // A key that had expired before the cluster's start has the log time 1.
-      const keys = new HeldKeys(held, Math.max(1, machine.stampMs), machine.epochMs as number);
+      const keys = new HeldKeys(held, this.stampMs, this.#target.machine.epochMs as number);
       function* values(): Generator<SavedValue | null, void> {
         for (const live of keys.scan()) yield live && keys.read(live);
       }

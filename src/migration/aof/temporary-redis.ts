@@ -10,9 +10,9 @@ const DIRTY_BYTES_MAX = 16 * 1024 * 1024;
 export class TemporaryRedis extends DirectRedis implements AsyncDisposable {
   readonly #state: TemporaryState;
 
-  /** Its clock stands still at `epochMs`. */
-  constructor(signal: AbortSignal, epochMs: number = Date.now()) {
-    const state = new TemporaryState('the append-only file', signal);
+  /** Its clock stands still at `epochMs`, and its keys get versions above `version`. */
+  constructor(signal: AbortSignal, epochMs = Date.now(), version = 0) {
+    const state = new TemporaryState("Redis's data", signal);
     const { machine, store } = state;
     const apply = (command: Command): unknown => machine.apply(encodeCommand(command), 0);
     machine.load();
@@ -25,6 +25,7 @@ export class TemporaryRedis extends DirectRedis implements AsyncDisposable {
         { op: 'access', change: { action: 'set-settings', settings: { redisDatabases: DATABASES_MAX } } },
       ],
     });
+    apply({ command: 'raise-versions', above: version });
     super({ machine, store, dirtyBytesMax: DIRTY_BYTES_MAX, check: () => state.check() });
     this.#state = state;
   }

@@ -23,6 +23,8 @@ export interface Setup {
   readonly destination: Destination;
   readonly signal: AbortSignal;
   readonly reporter: Reporter;
+  /** Fails if the last append-only file ends within a command. By default that is a warning, as in Redis. */
+  readonly refusesTruncated?: boolean;
 }
 
 /** Reads all files, and rejects if one is damaged. */
@@ -106,6 +108,8 @@ export async function replayFiles(
     if (file.tornBytes === 0) continue;
     const fault = `${file.name} ends with an incomplete command or transaction`;
     if (file !== files.at(-1)) throw invalid(`${fault}, but is not the last file`);
+    if (setup.refusesTruncated === true)
+      throw invalid(`${fault}; if a crash of Redis has caused that, add --allow-truncated`);
     setup.reporter.warn(`${fault}; like Redis, the load ignores its last ${counted(file.tornBytes, 'byte')}`);
   }
 }

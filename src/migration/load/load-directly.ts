@@ -26,7 +26,10 @@ interface Summary {
   add(items: readonly RdbItem[]): void;
 }
 
-export interface DirectLoadOptions<Result extends Summary> extends Pick<Setup, 'reporter'> {
+export interface DirectLoadOptions<Result extends Summary>
+  extends Pick<Setup, 'reporter'>, Partial<Pick<Setup, 'nowMs' | 'signal' | 'refusesTruncated'>> {
+  /** What messages call the file, if `path` is a temporary copy of it. */
+  readonly name?: string;
   readonly skipUnsupported: boolean;
   readonly newSummary: () => Result;
 }
@@ -40,15 +43,16 @@ export function loadDirectly<Result extends Summary>(
   options: DirectLoadOptions<Result>,
 ): Promise<Loaded<Result>> {
   const destination = { map: new DatabaseMap(), count: redis.databaseCount };
-  const setup = { ...options, destination, nowMs: Date.now(), signal: new AbortController().signal };
-  return withDataFiles({ path, name: path }, options.reporter, async (files) => {
+  const { name = path, nowMs = Date.now(), signal = new AbortController().signal } = options;
+  const setup = { ...options, destination, nowMs, signal };
+  return withDataFiles({ path, name }, options.reporter, async (files) => {
     const single = singleFileOf(files);
     const isSnapshot = single !== null && (await single.looksLikeSnapshot());
     const snapshot = isSnapshot
       ? await inFile(single, files, () => loadSnapshot(redis, single, setup))
       : null;
     const loaded = snapshot ?? (await replay(redis, files, setup));
-    options.reporter.notice(await describeAge(files, true, setup.nowMs));
+    options.reporter.notice(await describeAge(files, name === path, Date.now()));
     return loaded;
   });
 }

@@ -84,6 +84,14 @@ export function impliedConfig(environment: Environment): string | null {
   return id === undefined ? layout.mountedFile : join(layout.volume, `server-${id}`, JOINED_FILE);
 }
 
+/** The volume of the server that has this configuration, or else of the container's server. Null if there is no such server. */
+export function volumeOf(config: string | null, environment: Environment): string | null {
+  const own = config === null ? null : resolve(config, '..', '..');
+  if (own !== null && singleFileOf(own) === resolve(config ?? '')) return own;
+  const layout = imageLayout(environment);
+  return layout !== null && dataDirectories(layout).length > 0 ? layout.volume : null;
+}
+
 /**
  * The user and password that a single server requires, and with which commands in its container log in. Returns null
  * outside the image, or if no password is set.

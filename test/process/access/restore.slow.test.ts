@@ -88,9 +88,7 @@ test('a dry run of a full restore predicts what happens to keys and users, and c
   assert.match(stdout, /^\{"dryRun":true,.*"restored":1,.*"users":0,"enablesAuthentication":false\}\n$/);
   assert.match(stderr, /^\{"notice":"warning: .*lacks 2 users/m);
   await client.put('key', 'value');
-  const refused = await preview();
-  assert.equal(refused.code, 1);
-  assert.match(refused.stderr, /has 1 key, but a full restore requires an empty cluster/);
+  assert.match((await preview('--json')).stdout, /"replaced":1,"users":0,/);
 });
 
 test('--into needs permissions only on the destination', async () => {

@@ -419,7 +419,7 @@ test(
   },
 );
 
-test('a full restore into a cluster with keys is refused before the backup is replayed', async (t) => {
+test('a full restore that cannot be confirmed is refused before the backup is replayed', async (t) => {
   const { cluster, redis, location, stored } = await backedUp(t);
   await redis.set('key', 'value');
   await stored();
@@ -427,7 +427,7 @@ test('a full restore into a cluster with keys is refused before the backup is re
   const env = { TMPDIR: join(cluster.folder, 'missing') };
   const { code, stderr } = await kvraftIn({ env }, 'restore', location, '--config', cluster.configFile);
   assert.equal(code, 1);
-  assert.match(stderr, /has 1 key, but a full restore requires an empty cluster/);
+  assert.match(stderr, /has 1 key; to replace all its data, add --yes/);
 });
 
 test('a full restore waits for the removal of flushed keys', async (t) => {

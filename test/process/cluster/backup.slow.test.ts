@@ -144,7 +144,7 @@ test('a prefix restore adds keys to a non-empty cluster, and replaces existing o
   await client.put('other', 'stays');
   const whole = await run(cluster, 'restore', backup);
   assert.equal(whole.code, 1);
-  assert.match(whole.stderr, /has 2 keys, but a full restore requires an empty cluster/);
+  assert.match(whole.stderr, /has 2 keys; to replace all its data, add --yes/);
   const asked = await run(cluster, 'restore', backup, '--prefix', 'key/10');
   assert.equal(asked.code, 1);
   assert.match(asked.stderr, /1 now have a different value, such as "key\/100": nothing was restored/);
