@@ -16,9 +16,10 @@ interface SettleOptions extends ChangeOptions {
   readonly yes?: true;
 }
 
+/** The overview leaves it out, because it is only ever run when a message names it. */
 export function registerSettle(program: Command): void {
   addChangeOptions(
-    withExitCodes(program.command('settle'), {
+    withExitCodes(program.command('settle', { hidden: true }), {
       ...basicExitCodes,
       2: 'invalid usage or configuration, or refused; nothing was changed',
       4: 'the server does not respond',

@@ -1,5 +1,5 @@
 /**
- * Decides how a server comes to belong to a cluster (docs/adr/0086-one-joiner.md).
+ * Decides how a server comes to belong to a cluster (docs/adr/0087-one-joiner.md).
  *
  * A server gives up data by itself only with proof that no acknowledged write goes with it. Time only ever delays a decision, and an
  * address only ever shows that a volume is lost.

@@ -11,7 +11,7 @@ import type { Description, Introduction } from './messages.ts';
 
 /** The old address of a container drops all packets, so another attempt begins after this time. It also paces those that are not urgent. */
 const OVERLAP_MS = 1_000;
-/** While no member is missing, a contact that fails is repeated this seldom, as during a change of `masterauth`. */
+/** While no member is missing, a contact that is refused is repeated this seldom, as during a change of `masterauth`. */
 const CONFIRM_EVERY_MS = 10_000;
 /** By then, the cluster has recorded every new address. */
 const SUGGESTED_MS = 10_000;
@@ -73,8 +73,8 @@ export class Contacts {
       const isUrgent = own.stage === 'waiting' || isMissing(own, target.expected ?? own.serverId);
       if (nowMs < dueMs && (!isUrgent || dueMs - nowMs <= OVERLAP_MS)) continue;
       this.#dueMs.set(key, nowMs + OVERLAP_MS);
-      void this.#attempt(target).then((hasFailed) => {
-        if (isUrgent || hasFailed) this.#dueMs.set(key, isUrgent ? 0 : this.#nowMs + CONFIRM_EVERY_MS);
+      void this.#attempt(target).then((isRefused) => {
+        if (isUrgent || isRefused) this.#dueMs.set(key, isUrgent ? 0 : this.#nowMs + CONFIRM_EVERY_MS);
       });
     }
     return targets.length > 0;
@@ -117,7 +117,7 @@ export class Contacts {
       : [{ expected, isPrimary: true, ...primary }, ...others];
   }
 
-  /** Returns whether it has failed. */
+  /** Returns whether a running server has refused it. */
   async #attempt(target: Target): Promise<boolean> {
     const member = this.#member;
     const { network, logger } = member.parts;
@@ -140,7 +140,7 @@ export class Contacts {
       if (!target.isPrimary || stage === 'waiting' || (isAbsent && hasLeader))
         logger.succeeded('replicaof', instance);
       else logger.failed('replicaof', `replicaof ${instance.step}: ${messageOf(error)}`, instance);
-      return true;
+      return !isAbsent;
     }
   }
 

@@ -16,7 +16,7 @@ import { Contacts } from './contacts.ts';
 import { LocalMember, type MemberParts } from './local-member.ts';
 import { prepareToJoin } from './member-record.ts';
 import type { Invitation } from './messages.ts';
-import { delayMs, missingReplicas } from './replica-wait.ts';
+import { delayMs, missingReplicas, REPLICAS_VARIABLE } from './replica-wait.ts';
 
 const TICK_MS = { settled: 500, searching: 200, joining: 50 } as const;
 /** After this long without a majority, the log says what to do. */
@@ -71,14 +71,7 @@ export class ReplicaSource implements Source {
 
   /** Call this when the Redis ports are open, and any load is complete. */
   start(): void {
-    const { clock, config, logger } = this.#parts;
-    this.#startedMs = this.#ledMs = clock.monotonicMs();
-    const own = this.member.local;
-    if (own.stage === 'alone' && own.isUnused && config.wait.msMax > config.wait.msMin)
-      logger.warn(
-        {},
-        `this server has no data, and is configured for replication: data commands wait until a replica connects, for at most ${config.wait.msMax / 1_000} s`,
-      );
+    this.#startedMs = this.#ledMs = this.#parts.clock.monotonicMs();
     this.#joiner.hurry();
     this.#tick();
   }
@@ -154,7 +147,7 @@ export class ReplicaSource implements Source {
   }
 
   report(decision: Decision, own: Local): void {
-    const { config, clock, logger } = this.#parts;
+    const { config, logger } = this.#parts;
     this.#decision = decision;
     const isInvited = own.stage === 'waiting' && config.primary === null && this.#obstacle !== '';
     this.#conflict =
@@ -172,12 +165,21 @@ export class ReplicaSource implements Source {
       /\s+/g,
       ' ',
     );
+    if (this.isDelaying && decision.step !== 'rebuild' && decision.step !== 'found') this.#checkDelay(own);
+  }
+
+  #checkDelay(own: Local): void {
+    const { config, clock, logger } = this.#parts;
+    const { msMin, msMax } = config.wait;
     const uptimeMs = clock.monotonicMs() - this.#startedMs;
-    const isRestarting = decision.step === 'rebuild' || decision.step === 'found';
-    if (!this.isDelaying || isRestarting || delayMs(own, config.wait, uptimeMs, this.answers.applicants) > 0)
-      return;
-    this.isDelaying = false;
-    this.onChange();
+    this.isDelaying = delayMs(own, config.wait, uptimeMs, this.answers.applicants) > 0;
+    if (!this.isDelaying) {
+      logger.succeeded('replicaof', { step: 'wait' });
+      this.onChange();
+    } else if (own.stage === 'alone' && msMax > msMin) {
+      const message = `this server has no data, and has settings for replication, so data commands wait up to ${msMax / 1_000} s for a replica: set ${REPLICAS_VARIABLE} to the number of its replicas`;
+      logger.failed('replicaof', message, { step: 'wait' });
+    }
   }
 
   onOutcome(error: unknown): void {
