@@ -96,6 +96,7 @@ const ROWS: Record<string, Row[]> = {
     ['was removed', {}, [leader()], 'rebuild removed'],
     ['was removed, and has no permission', {}, [leader()], 'refuse removed', NONE],
     ['is ahead of the one that answers', {}, [leader({ isLeader: false, appliedIndex: 9 }, timeline(9))], 'stay'],
+    ['can have its addition in its log', { hasPendingEntries: true }, [leader({ appliedIndex: 10 })], 'stay'],
     ['has another history', {}, [leader({}, timeline(20, 3))], 'refuse diverged'],
     ['has a verdict', { doubt: 'diverged' }, [leader()], 'refuse diverged'],
     ['is joining, and expected', { appliedIndex: 0 }, [leader({ entries: [{ id: 1, at: null }] })], 'stay'],

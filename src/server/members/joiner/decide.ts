@@ -139,8 +139,9 @@ function whenExcluded(own: Local, fellows: readonly Answer[], { rebuilds }: Perm
   }
   const contradicts = ({ timeline }: Answer): boolean =>
     timeline !== undefined && holds(timeline, own.acknowledged) === false;
-  // A server that is behind this one may not know of this one's addition yet.
-  const informed = led.find((each) => each.roster.appliedIndex >= own.appliedIndex && !contradicts(each));
+  // A server that is behind this one may not know of this one's addition yet, which can also be among its pending entries.
+  const indexMin = own.appliedIndex + Number(own.hasPendingEntries);
+  const informed = led.find((each) => each.roster.appliedIndex >= indexMin && !contradicts(each));
   if (informed !== undefined) return rebuilds ? rebuild('removed', informed) : refuse('removed');
   return leader !== undefined && contradicts(leader) ? diverged(leader) : null;
 }
