@@ -45,7 +45,7 @@ export class Answers {
   async answer(request: Request, localHost: string): Promise<Exchanges[Request['ask']][1]> {
     const { member } = this.#parts;
     if (member.isOver) throw invalid('it is restarting');
-    if (member.record.stage !== 'member' && member.primary === null) member.noteHost(localHost);
+    if (member.record.stage !== 'member' && member.parts.config.primary === null) member.noteHost(localHost);
     switch (request.ask) {
       case 'describe':
         return this.#describe(request.from);
