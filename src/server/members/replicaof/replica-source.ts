@@ -303,8 +303,9 @@ export class ReplicaSource implements Source {
     if (own.stage === 'joining') this.#completeJoin(own);
     this.#watchOutage(own);
     if (own.stage !== 'member') return;
-    // A load or a recovery has replaced the cluster.
-    if (own.clusterId !== '' && own.clusterId !== member.record.clusterId)
+    // A load or a recovery has replaced the cluster, or a crash has undone a load that was about to.
+    const { clusterId, discards = [] } = member.record;
+    if (own.clusterId !== '' && (own.clusterId !== clusterId || discards.includes(clusterId)))
       member.remember({ clusterId: own.clusterId, replaces: own.replaces, discards: own.discards });
     if (own.hasLeader !== true || this.#isEnlisting) return;
     // An attempt can take seconds, which must not delay a claim. The next tick repeats one that has failed.
@@ -332,16 +333,21 @@ export class ReplicaSource implements Source {
     if (hasLeader === true) this.#ledMs = clock.monotonicMs();
     if (clock.monotonicMs() - this.#ledMs <= OUTAGE_MS || this.isRefusing) return;
     // Its cluster can be gone. A placeholder says why it cannot join, and an operator can then give that cluster up.
-    if (stage === 'joining' && isEmpty(own))
+    if (stage === 'joining' && isEmpty(own)) {
+      if (
+        this.#joiner
+          .answers(own)
+          .some(({ answer }) => answer.clusterId === own.clusterId && answer.hasLeader === true)
+      )
+        return;
       return this.member.restart(() => {
         if (isEmpty(server.local())) volume.updateMember({ stage: 'waiting' });
       });
+    }
+    // This can be empty, because a voter that distrusts its log stays connected.
     const missing = [...new Set(electorates.flat())].filter(
       (id) => id !== serverId && !connected.includes(id),
     );
-    const hasQuorum = (voters: readonly number[]): boolean =>
-      2 * voters.filter((id) => missing.includes(id)).length < voters.length;
-    if (electorates.every(hasQuorum)) return;
     this.#ledMs = Infinity;
     logger.error(
       { missing },

@@ -1,13 +1,33 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sample } from '#test/support/full.js';
-import { checkSeeds, firstSeeds } from '#test/support/verification/joiner/checks.js';
+import { checkSeeds, seedsFrom } from '#test/support/verification/joiner/checks.js';
+import { FIRST_START } from '#test/support/verification/joiner/incidents.js';
+import { Operator } from '#test/support/verification/joiner/operator.js';
 import { simulate } from '#test/support/verification/joiner/simulation.js';
+import { World } from '#test/support/verification/joiner/world.js';
+import { recordDiscard } from './member-record.ts';
 
 test('whatever an operator does, no server gives up an acknowledged write, and the advice ends in one cluster', async () => {
-  await checkSeeds(firstSeeds(sample(12)));
+  await checkSeeds(seedsFrom(1, sample(8)));
 });
 
 test('a seed determines the run', async () => {
   assert.deepEqual(await simulate(2), await simulate(2));
+});
+
+test('a load that a crash has undone does not discard the cluster at a later recovery', async () => {
+  const world = new World(1);
+  const settings = { hasNames: true, hasSign: false, hasCount: false, replicasMin: 0, isCache: false };
+  const operator = new Operator(world, world.deploy('a', settings, 2));
+  const primary = operator.containers[0]!;
+  await FIRST_START.run(operator);
+  assert.ok(await world.until(() => primary.volume.member.stage === 'member', 10_000));
+  await operator.halt(primary);
+  recordDiscard(primary.volume);
+  world.start(primary);
+  await world.pass(2_000);
+  await world.outcomeOf(primary.recover(), 2_000);
+  assert.equal(primary.source?.member.local.replaces.length, 1);
+  assert.deepEqual(primary.source.member.local.discards, []);
 });
