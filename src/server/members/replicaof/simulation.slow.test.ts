@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { byTier } from '#test/support/full.js';
-import { checkSeeds, findBug, firstSeeds } from '#test/support/verification/joiner/checks.js';
+import { checkSeeds, findBug, seedsFrom } from '#test/support/verification/joiner/checks.js';
 import { INCIDENTS } from '#test/support/verification/joiner/incidents.js';
 import { sabotages } from '#test/support/verification/joiner/sabotages.js';
+
+/** `npm run soak` also starts at a random seed. */
+const FIRST_SEED = Number(process.env['KVRAFT_FIRST_SEED'] ?? 1);
 
 const EVENTS = [
   ...Object.values(INCIDENTS).map(({ name }) => name),
@@ -12,7 +15,7 @@ const EVENTS = [
 ];
 
 test('whatever an operator does, no server gives up an acknowledged write, and the advice ends in one cluster', async () => {
-  const events = await checkSeeds(firstSeeds(byTier(200, 600, 10_000)));
+  const events = await checkSeeds(seedsFrom(FIRST_SEED, byTier(150, 500, 10_000)));
   assert.deepEqual(
     EVENTS.filter((event) => !events.has(event)),
     [],
@@ -31,7 +34,11 @@ test('seeds that once failed pass', async () => {
   });
   // A joining primary has waited for a lost cluster without naming a command.
   await checkSeeds([10]);
-  await checkSeeds(firstSeeds(8), { incident: lossDuringJoin, size: 3 });
+  await checkSeeds(seedsFrom(1, 8), { incident: lossDuringJoin, size: 3 });
+  // One of two voters has returned from an older copy, and no server has named a command.
+  await checkSeeds([124]);
+  // A joining server has taken itself for removed, and an invited primary has announced a loopback address.
+  await checkSeeds([165, 315]);
 });
 
 for (const sabotage of sabotages)

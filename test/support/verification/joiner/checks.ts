@@ -6,11 +6,8 @@ const FAILURES_MAX = 10;
 const TRANSCRIPT_LINES = 200;
 const SEARCHED_SEEDS_MAX = 200;
 
-/** `npm run soak` also starts at a random seed. */
-export function firstSeeds(count: number): number[] {
-  const first = Number(process.env['KVRAFT_FIRST_SEED'] ?? 1);
-  return Array.from({ length: count }, (_, at) => first + at);
-}
+export const seedsFrom = (first: number, count: number): number[] =>
+  Array.from({ length: count }, (_, at) => first + at);
 
 /** Asserts that all seeds pass, and returns the events that have happened in them. */
 export async function checkSeeds(seeds: readonly number[], focus?: Focus): Promise<Set<string>> {

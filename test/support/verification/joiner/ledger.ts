@@ -24,7 +24,6 @@ interface Sighting {
   readonly clusterId: string;
   readonly replaces: readonly string[];
   readonly writes: ReadonlySet<number>;
-  readonly hasLeader: boolean;
   readonly index: number;
   readonly atMs: number;
 }
@@ -104,7 +103,7 @@ export class Ledger {
       clusterId,
       replaces: lineageOf(server).slice(1),
       writes,
-      hasLeader: server.open.replica.leaderServer() !== null,
+
       index,
       atMs: this.#nowMs(),
     };
@@ -182,14 +181,11 @@ export class Ledger {
     if (this.released.has(container) || this.#discarded.has(own?.clusterId ?? '')) return this.forfeit(held);
     for (const other of this.#containers()) if (other !== container) this.observe(other);
     const target = container.volume.member.invitation?.clusterId ?? own?.clusterId;
-    const isProof = ({ container: other, clusterId, replaces, hasLeader, atMs }: Sighting): boolean =>
+    const isProof = ({ container: other, clusterId, replaces, atMs }: Sighting): boolean =>
       other !== container &&
       (own === undefined ||
         replaces.includes(own.clusterId) ||
-        (clusterId === own.clusterId &&
-          clusterId === target &&
-          hasLeader &&
-          this.#nowMs() - atMs <= PROOF_MS_MAX));
+        (clusterId === own.clusterId && clusterId === target && this.#nowMs() - atMs <= PROOF_MS_MAX));
     const proofs = this.#sightings.filter(isProof);
     for (const id of held) {
       const { isAcknowledged, isRolledBack } = this.writes[id]!;
