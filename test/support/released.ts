@@ -20,6 +20,8 @@ export const RELEASE_3 = '902d3cc00a9fe853d841389a07a2bdfa82829817';
 export const RELEASE_4 = 'd9ddd4d1ad15e6c66c1d22bcc07c6956ebc0e0cd';
 /** The commit of release 5, version 0.5.0. */
 export const RELEASE_5 = 'c2909d72b872d5f0bfc81e839dd20b04faf92d2c';
+/** The commit of release 6, version 0.6.0. */
+export const RELEASE_6 = 'e30beb584ad8adcaa4e6fadd3b3d2a025d43469b';
 
 export interface Released {
   readonly release: number;
@@ -33,6 +35,7 @@ export const finalReleases: readonly Released[] = [
   { release: 3, commit: RELEASE_3 },
   { release: 4, commit: RELEASE_4 },
   { release: 5, commit: RELEASE_5 },
+  { release: 6, commit: RELEASE_6 },
 ];
 
 /** The newest final release. Until the next one is started, it has the same cluster version as this build. */
