@@ -94,6 +94,7 @@ export function assemble<Result, Engine extends ReplicaEngine>(
   const requests: Requests<Result> = new Requests(parts, {
     ...{ sliced, stalls, logTime, traces, mayPropose, schedule, release: releaseNow },
     voters,
+    foundingIndex: () => release.foundingIndex,
     sizeRefusal: (bytes) => reserve.sizeRefusal(bytes),
     unwritableVoters: () => fitness.unwritableVoters(voters),
     uncommittedBytesMax: () => reserve.backlogBytesMax,
@@ -116,7 +117,10 @@ export function assemble<Result, Engine extends ReplicaEngine>(
   const holds = new StateHolds(parts, (...read) => requests.readBarrier(...read), schedule);
 
   // The engine, and what keeps the cluster running.
-  const append = (data: Uint8Array): boolean => typeof node.propose(data, logTime.nowMs()) === 'number';
+  const append = (data: Uint8Array): number | null => {
+    const index = node.propose(data, logTime.nowMs());
+    return typeof index === 'number' ? index : null;
+  };
   const release = new ClusterRelease({ ...parts, append });
   const firstTransfer = prng.below(2 ** 21) * 2 ** 32;
   const snapshots = new SnapshotTraffic({

@@ -102,7 +102,7 @@ export class PrimaryBackupEngine implements ReplicaEngine {
 
   beginTurn(): void {
     if (this.#pinger.hasChanged) this.#pinger.ping();
-    if (this.node.role === 'leader' && this.#isBlank) this.#loop.release.begin();
+    if (this.node.role === 'leader' && this.#isBlank) this.#loop.release.found(this.members);
   }
 
   get heartbeatIntervalMs(): number {

@@ -149,8 +149,9 @@ export class RaftEngine implements ReplicaEngine {
     if (node.role !== 'leader' || this.#founding.unbound.size === 0 || this.#loop.damage.isQuarantined)
       return;
     for (const record of this.#founding.records(node.term, this.#parts.prng)) {
-      this.#append(record);
+      // The version comes first, so that no leader inherits a cluster without it.
       if (record.record === 'found') this.#loop.release.found(this.members);
+      this.#append(record);
     }
   }
 

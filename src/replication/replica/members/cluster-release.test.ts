@@ -55,10 +55,7 @@ class TestServer {
       clock: this.clock,
       logger: silentLogger,
       options: { finishUpgradeMs: FINISH_MS },
-      append: (data) => {
-        this.written.push(decodeEntry(data));
-        return true;
-      },
+      append: (data) => this.written.push(decodeEntry(data)),
     });
   }
 
@@ -229,9 +226,9 @@ test('a finish request that fails does not upgrade to an intermediate release, b
 
 test('a new store skips the rollback window only for its first release', () => {
   const server = new TestServer(RELEASE);
-  server.release.begin();
   server.meet(1, RELEASE);
   server.meet(2, 2);
+  server.release.found(MEMBERS);
   assert.deepEqual(server.tick(), upgraded);
   server.release.apply(RELEASE_2, 5);
   server.meet(2, RELEASE);

@@ -28,8 +28,8 @@ export interface ClusterReleaseParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly options: { readonly finishUpgradeMs: number };
-  /** Appends an entry. Returns false if this server cannot do so now. */
-  readonly append: (data: Uint8Array) => boolean;
+  /** Appends an entry. Returns its index, or null if this server cannot do so now. */
+  readonly append: (data: Uint8Array) => number | null;
 }
 
 /**
@@ -49,8 +49,8 @@ export class ClusterRelease {
   readonly #peers = new Map<MemberId, number>();
   /** The newest release that no member is known to lack, and since when. The rollback window starts at that time. */
   #ready = { release: 0, sinceMs: 0 };
-  /** True for a brand-new store, which needs no rollback window. */
-  #isNew = false;
+  /** The index of the record with which this leader has founded the cluster, or 0. No read is answered from an earlier state. */
+  foundingIndex = 0;
   /** The newest release that this leader has appended to the log. */
   #written = 1;
 
@@ -143,14 +143,9 @@ export class ClusterRelease {
       this.#upgradeTo(this.#known);
   }
 
-  /** Marks the store as new. It has no data to roll back to, so it upgrades as soon as all members are connected. */
-  begin(): void {
-    this.#isNew = true;
-  }
-
   /** Resets the leader's state. Called on a leadership change when this server is not the leader. */
   resetLeaderState(): void {
-    this.#isNew = false;
+    this.foundingIndex = 0;
     this.#written = 1;
   }
 
@@ -160,19 +155,16 @@ export class ClusterRelease {
     const { clock, options } = this.#parts;
     const release = this.#knownByAll(members);
     if (release !== this.#ready.release) this.#ready = { release, sinceMs: clock.monotonicMs() };
-    const isTime = this.#isNew || clock.monotonicMs() - this.#ready.sinceMs >= options.finishUpgradeMs;
-    if (!leads || !isTime || this.#missing(members).length > 0) return;
-    this.#upgradeTo(release);
-    // The store has its first release now. A later upgrade gets a rollback window.
-    if (release <= Math.max(this.current, this.#written)) this.#isNew = false;
+    const isTime = clock.monotonicMs() - this.#ready.sinceMs >= options.finishUpgradeMs;
+    if (leads && isTime && this.#missing(members).length === 0) this.#upgradeTo(release);
   }
 
   /**
-   * Called by the leader that bootstraps a cluster. There is no data to roll back to, so the cluster starts
-   * at the newest release that all connected members support.
+   * Called by the leader that bootstraps a cluster, before it appends any command. There is no data to roll back to, so the
+   * cluster starts at the newest release that all connected members support.
    */
   found(members: readonly MemberId[]): void {
-    this.#upgradeTo(this.#knownByAll(members));
+    this.foundingIndex = this.#upgradeTo(this.#knownByAll(members)) ?? this.foundingIndex;
   }
 
   #tooOld({ release, version }: ReleaseNeed): string {
@@ -180,10 +172,12 @@ export class ClusterRelease {
     return `the cluster version is ${release}, but ${known}: run version ${version} or newer`;
   }
 
-  #upgradeTo(release: number): void {
-    if (release <= Math.max(this.current, this.#written)) return;
-    const record = encodeRecord({ record: 'release', ...needFor(release) });
-    if (this.#parts.append(record)) this.#written = release;
+  /** Returns the index of the record, or null if none was appended. */
+  #upgradeTo(release: number): number | null {
+    if (release <= Math.max(this.current, this.#written)) return null;
+    const index = this.#parts.append(encodeRecord({ record: 'release', ...needFor(release) }));
+    if (index !== null) this.#written = release;
+    return index;
   }
 
   /** What the upgrade to this build's release is waiting for, as text. Empty once the cluster has upgraded. */

@@ -69,6 +69,8 @@ interface RequestHooks extends Pick<ClockKeeperHooks, 'voters' | 'onCheckWithout
   readonly traces: Traces;
   /** Whether this server is the leader and accepts proposals. */
   readonly mayPropose: () => boolean;
+  /** See `ClusterRelease.foundingIndex`. */
+  readonly foundingIndex: () => number;
   readonly sizeRefusal: ProposalRouterOptions['sizeRefusal'];
   readonly uncommittedBytesMax: ProposalRouterOptions['uncommittedBytesMax'];
   /** See `Fitness.unwritableVoters`. */
@@ -179,7 +181,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
     const { index, stampMs } = store.position;
     const isCurrent =
       node.confirmsAlone(this.#hasLeases ? nowMs : undefined) &&
-      index >= Math.max(node.commitIndex, this.clockKeeper.downtimeIndex) &&
+      index >= Math.max(node.commitIndex, this.#firstReadableIndex) &&
       !this.clockKeeper.isHolding;
     if (!isCurrent) return null;
     // The time of the read is taken first, so that nothing is due at that time either.
@@ -321,7 +323,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
       if (this.#heldReads.length < HELD_READS_MAX) this.#heldReads.push([context, from]);
       return true;
     }
-    const minIndex = Math.max(this.#deadlines.take(), this.clockKeeper.downtimeIndex);
+    const minIndex = Math.max(this.#deadlines.take(), this.#firstReadableIndex);
     if (from !== node.id) this.#router.awaits(from, Math.max(minIndex, node.commitIndex));
     const leaseNowMs = this.#hasLeases ? clock.monotonicMs() : undefined;
     return node.readIndex(context, { from, minIndex, stampMs: this.#hooks.logTime.nowMs(), leaseNowMs });
@@ -344,6 +346,11 @@ export class Requests<Result> implements ProposalObserver<Result> {
     this.#stopped = true;
     this.#batches.stop();
     this.refuse(stoppedError());
+  }
+
+  /** A state before this index lacks the last downtime, or the cluster's first version. */
+  get #firstReadableIndex(): number {
+    return Math.max(this.clockKeeper.downtimeIndex, this.#hooks.foundingIndex());
   }
 
   get #hasLeases(): boolean {

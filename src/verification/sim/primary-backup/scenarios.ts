@@ -1,3 +1,4 @@
+import { RELEASE } from '../../../common/releases.ts';
 import { lonePrimaryClockScenarios } from '../scenarios/clock-scenarios.ts';
 import { playOn, type ScenarioResult } from '../scenarios/scenario.ts';
 import { SMALL_LOG, UNRELIABLE_NETWORK } from '../scenarios/stage.ts';
@@ -33,6 +34,13 @@ function cutFromViewServers(stage: PrimaryBackupStage): void {
   stage.expect(refused[0] !== 'old;both;', 'the old primary does not serve a stale read');
   stage.heal();
   stage.expect(clients.mustCall('c', primary, get).value === 'old;both;new;', 'all three writes are present');
+}
+
+function firstPrimaryAlone(stage: PrimaryBackupStage): void {
+  for (const server of stage.servers.slice(1)) server.crash();
+  const primary = stage.leader();
+  stage.clients.mustCall('c', primary, append('a;'));
+  stage.expect(primary.open?.machine.release === RELEASE, 'the first write finds the current release');
 }
 
 function cutFromBackup(stage: PrimaryBackupStage): void {
@@ -315,6 +323,12 @@ export const primaryBackupScenarios: readonly PrimaryBackupScenario[] = [
     name: 'MonitorLosesItsData',
     about: 'servers keep working when the only monitor loses its data and bootstraps a new cluster',
     play: viewServerLosesData,
+  },
+  {
+    name: 'FirstPrimaryAlone',
+    about: 'a new cluster starts at the current release, even before its other servers have connected',
+    options: { mixesReleases: false },
+    play: firstPrimaryAlone,
   },
   {
     name: 'PutHashChain',

@@ -1,3 +1,4 @@
+import { RELEASE } from '../../../common/releases.ts';
 import type { SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';
 import { SMALL_LOG, type Stage } from './stage.ts';
@@ -112,7 +113,55 @@ function lateServerVotes(stage: Stage): void {
   other.start();
 }
 
+/** The first leader fails after only some of its first entries have reached the others. */
+function founderFails(stage: Stage, entries: number): void {
+  const founder = stage.winner(stage.servers, 0);
+  const { network } = stage;
+  const send = network.send.bind(network);
+  network.send = (from, to, message) => {
+    if (message.type !== 'AppendEntries') return send(from, to, message);
+    return send(from, to, { ...message, entries: message.entries.filter(({ index }) => index <= entries) });
+  };
+  stage.until('the others have the entries', () =>
+    stage.others(founder).every((other) => other.durable.lastIndex === entries),
+  );
+  founder.crash();
+  network.send = send;
+  const leader = stage.leader();
+  stage.clients.mustCall('c', leader, { kind: 'append', key: 'k', value: 'x;' });
+  stage.expect(leader.open?.machine.release === RELEASE, 'the first write finds the current release');
+}
+
+/** The entries after the first are held back, so the leader could confirm a read before the cluster has its version. */
+function readWhileFounding(stage: Stage): void {
+  const founder = stage.winner(stage.servers, 0);
+  const { network } = stage;
+  const send = network.send.bind(network);
+  network.send = (from, to, message) =>
+    send(
+      from,
+      to,
+      message.type === 'AppendEntries'
+        ? { ...message, entries: message.entries.filter(({ index }) => index === 1) }
+        : message,
+    );
+  let release = 0;
+  founder.run(() =>
+    founder.open?.replica.readBarrier(Infinity, () => (release = founder.open?.machine.release ?? 1)),
+  );
+  stage.run(100);
+  network.send = send;
+  stage.until('the read is answered', () => release > 0);
+  stage.expect(release === RELEASE, 'the first read finds the current release');
+}
+
 const waiting = (foundingWaitMs: number): typeof SMALL_LOG => ({ ...SMALL_LOG, foundingWaitMs });
+
+const CURRENT_BUILDS = {
+  servers: 3,
+  mixesReleases: false,
+  replica: { ...SMALL_LOG, finishUpgradeMs: Infinity },
+};
 
 /** Scenarios that bootstrap a cluster and check that no second cluster forms beside it. */
 export const foundingScenarios: readonly Scenario[] = [
@@ -139,6 +188,19 @@ export const foundingScenarios: readonly Scenario[] = [
     about: 'if bootstrap requires all servers, the cluster waits for the last one',
     options: { replica: waiting(Infinity) },
     play: foundedByAll,
+  },
+  ...[1, 2, 3].map((entries) => ({
+    name: `FounderFailsAfter${entries}`,
+    about:
+      'a cluster starts at the current release, however little of its bootstrap the first leader completes',
+    options: CURRENT_BUILDS,
+    play: (stage: Stage) => founderFails(stage, entries),
+  })),
+  {
+    name: 'ReadWhileFounding',
+    about: 'no read is answered below the release at which the cluster is founded',
+    options: CURRENT_BUILDS,
+    play: readWhileFounding,
   },
   {
     name: 'LateServerVotes',
