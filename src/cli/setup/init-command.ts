@@ -106,5 +106,9 @@ function nextSteps(file: string, { servers }: ClusterConfig): string {
     return `${named} on this machine. Run:\n  npx kvraft cluster${config}`;
   const starts = servers.map(({ id, hostname }) => `  kvraft server ${id}${config}   # on ${hostname}`);
   const secret = join(dirname(file), SECRET_FILE);
-  return [`${named}. Copy this file and ${secret} to each machine, and run:`, ...starts].join('\n');
+  return [
+    `${named}. Copy this file and ${secret} to each machine, and run:`,
+    ...starts,
+    ...(servers.length > 1 ? ['The cluster starts once all of them are running.'] : []),
+  ].join('\n');
 }

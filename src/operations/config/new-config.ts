@@ -16,6 +16,9 @@ export const modeOf = (name: string): number =>
 
 export { configFileText, newSecret, SECRET_FILE };
 
+/** Otherwise a majority that has lost its disks would found a second cluster beside the survivors. */
+export const NEW_CLUSTER_SETTINGS = { founding: 'all' } as const;
+
 export const alreadyExists = (file: string): Error =>
   invalid(`${file} already exists: use --force to overwrite it`);
 
@@ -25,7 +28,7 @@ export function createConfig(
   servers: readonly PlainServer[],
   overwrites: boolean,
 ): ClusterConfig {
-  const text = configFileText(servers);
+  const text = configFileText(servers, NEW_CLUSTER_SETTINGS);
   const config = parseConfig(text, file);
   if (overwrites) writeOutput(file, text);
   else if (!create(file, text)) throw alreadyExists(file);

@@ -5,7 +5,7 @@ import { invalid } from '../../common/errors.ts';
 import { makeToken } from '../../common/token.ts';
 import { parseConfig } from '../../server/config/config.ts';
 import type { PlainServer } from '../../server/config/plain-config.ts';
-import { configFileText, newSecret, type Files } from '../config/new-config.ts';
+import { configFileText, NEW_CLUSTER_SETTINGS, newSecret, type Files } from '../config/new-config.ts';
 import { KEYS_VERSION_FILE } from '../../server/security/key-store.ts';
 import { Authority, keyText } from './authority.ts';
 import {
@@ -29,7 +29,7 @@ export async function createCluster(
   change: Change,
 ): Promise<void> {
   const complete = entries.map(withAllPorts);
-  const text = configFileText(complete, SECURE_SETTINGS);
+  const text = configFileText(complete, { ...NEW_CLUSTER_SETTINGS, ...SECURE_SETTINGS });
   const { servers } = parseConfig(text, 'config.json');
   checkUnused(root);
   if (stopsBefore(change, `create ${root} for ${counted(servers.length, 'server')}`)) return;
