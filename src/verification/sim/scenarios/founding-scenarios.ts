@@ -145,13 +145,13 @@ function readWhileFounding(stage: Stage): void {
         ? { ...message, entries: message.entries.filter(({ index }) => index === 1) }
         : message,
     );
-  let release = 0;
+  let release = null as number | null;
   founder.run(() =>
     founder.open?.replica.readBarrier(Infinity, () => (release = founder.open?.machine.release ?? 1)),
   );
   stage.run(100);
   network.send = send;
-  stage.until('the read is answered', () => release > 0);
+  stage.until('the read is answered', () => release !== null);
   stage.expect(release === RELEASE, 'the first read finds the current release');
 }
 
