@@ -2,6 +2,7 @@
  * Creates the components of a replica and connects them. `replica.ts` drives them. Some constructors draw random numbers,
  * so a change of their order changes what every seed of the simulator does.
  */
+import { assert } from '../../base/assert.ts';
 import { supports } from '../../common/releases.ts';
 import type { StateMachine } from '../../common/state-machine.ts';
 import { EntryApplier } from './apply/entry-applier.ts';
@@ -106,7 +107,13 @@ export function assemble<Result, Engine extends ReplicaEngine>(
     observer: requests,
     confOf: ({ index }) => node.confStateAt(index),
     runLong: (work, isLarge) => longWork.heartbeats.during(work, isLarge),
-    upgrade: (record, stampMs) => release.apply(record, stampMs),
+    upgrade: (record, stampMs) => {
+      assert(
+        record.release <= release.needs.release,
+        'the directory is marked with a release before it is used',
+      );
+      release.apply(record, stampMs);
+    },
     applyOther: (entry, record) => engine.execute?.(entry, record),
   });
   const unapplied = new Unapplied(parts, (entry) => {

@@ -172,6 +172,19 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     if (holds.waiting.length > 0) holds.turn();
     compaction.run();
     requests.next();
+    if (!this.damage.isQuarantined && !this.#isHalted) this.#assertPositions();
+  }
+
+  /** Between turns, the core, the log and the store agree on how far each of them has got. */
+  #assertPositions(): void {
+    const node = this.#node;
+    const { position, durablePosition } = this.#parts.store;
+    assert(position.index === node.appliedIndex, 'the core knows the index of the state');
+    assert(position.index <= node.commitIndex, 'only committed entries are applied');
+    assert(node.commitIndex <= node.lastIndex, 'committed entries are in the log');
+    assert(position.term === node.termAt(position.index), 'the state belongs to the history of the log');
+    assert(durablePosition.index <= position.index, 'the state on disk is not ahead of that in memory');
+    assert(node.firstIndex <= durablePosition.index + 1, 'the log continues the state on disk');
   }
 
   #watchLeadership(): void {
@@ -179,6 +192,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     if (term === this.#leadership.term && leaderId === this.#leadership.leaderId) return;
     const { timeBroadcaster, release, requests, snapshots } = this.#components;
     const before = this.#leadership.leaderId;
+    assert(term >= this.#leadership.term, 'the term never decreases');
+    assert(!this.isLeader || leaderId === this.#node.id, 'a leader follows no other member');
     if (term !== this.#leadership.term) this.termCount++;
     this.#leadership = { term, leaderId };
     this.traces.times.restart(term, leaderId !== NO_MEMBER);
@@ -226,6 +241,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const { wal, store, machine } = this.#parts;
     const { snapshots, release, sliced, requests } = this.#components;
     assert(snapshot !== null && hardState !== null, 'a snapshot moves the commit index');
+    assert(snapshot.index > store.position.index, 'a snapshot never takes the state back');
+    assert(hardState.commitIndex >= snapshot.index, 'a snapshot is committed');
     // The core has already replaced its log, so the server must not vote again unless the log on disk follows.
     this.damage.withoutQuarantine(() => {
       snapshots.take(snapshot.index).commit();
@@ -243,13 +260,16 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   #persist(ready: Ready<CoreMessage>, sinceMs: number): void {
     const { seq, entries, messagesAfterAppend: messages } = ready;
     const { term } = this.#node;
-    const { clock } = this.#parts;
+    const { clock, store, wal } = this.#parts;
+    assert((entries[0]?.index ?? Infinity) > store.position.index, 'applied entries are never rewritten');
+    assert((entries.at(-1)?.term ?? 0) <= term, 'no entry is from a future term');
     const needs = releaseNeededBy(entries);
     if (needs !== null) this.#components.release.need(needs);
     this.engine.appended?.(entries);
     this.#components.writer.write(ready, messages.length > 0, () => {
       if (this.#isHalted) return;
       this.#node.persisted(seq);
+      assert(this.#node.persistedIndex <= wal.durableIndex, 'only durable entries count towards a quorum');
       const nowMs = clock.monotonicMs();
       const syncMs = nowMs - sinceMs;
       // Acknowledge nothing from a term that has ended, because its entries may have been replaced since.

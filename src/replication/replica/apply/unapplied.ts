@@ -41,7 +41,9 @@ export class Unapplied {
 
   /** Notes the committed entries of a Ready. All entries before them are committed too. */
   add(entries: readonly Entry[]): void {
-    this.#lastIndex = entries.at(-1)?.index ?? this.#lastIndex;
+    const lastIndex = entries.at(-1)?.index ?? this.#lastIndex;
+    assert(lastIndex >= this.#lastIndex, 'the commit index never decreases');
+    this.#lastIndex = lastIndex;
   }
 
   /** Applies entries until the store reaches its limit of dirty bytes or the disk has to free space, or until the event loop has to run. */
@@ -63,6 +65,7 @@ export class Unapplied {
       // The read has failed, and the log has reported that. The next turn tries again.
       if (entry === undefined) break;
       if (entry.index !== next) assert(false, `entry ${entry.index} follows the applied state`);
+      assert(entry.term >= store.position.term, 'terms never decrease along the log');
       loop.stampMs = entry.stampMs;
       this.#execute(entry);
       store.advance({ index: entry.index, term: entry.term, stampMs: entry.stampMs });

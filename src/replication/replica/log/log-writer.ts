@@ -1,3 +1,4 @@
+import { assert } from '../../../base/assert.ts';
 import type { HardState } from '../../raft/types.ts';
 import type { Store } from '../../store/store.ts';
 import type { Wal, WalBatch } from '../../wal/wal-types.ts';
@@ -22,6 +23,7 @@ export class LogWriter {
    * waiting for that.
    */
   write(batch: WalBatch, isAwaited: boolean, done: () => void): void {
+    assert(batch.mustSync || batch.entries.length === 0, 'entries are always synced');
     let hardState = batch.hardState ?? this.#unwritten;
     if (!batch.mustSync && batch.entries.length === 0 && !isAwaited) {
       // A new commit index alone is not worth a write, because the server relearns it after a restart.

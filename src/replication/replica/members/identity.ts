@@ -210,6 +210,7 @@ export class Identity {
   }
 
   pin(member: MemberId, incarnation: string): void {
+    assert(this.pinOf(member) === undefined, 'a member is pinned to its first data directory');
     this.#save({ ...this.#file, pins: { ...this.#file.pins, [member]: incarnation } });
   }
 
@@ -270,6 +271,7 @@ export class Identity {
   }
 
   joinCluster(clusterId: string): void {
+    assert(this.clusterId === '', 'only a recovery moves a directory to another cluster');
     this.#save({ ...this.#file, clusterId });
   }
 

@@ -1,3 +1,4 @@
+import { assert } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { Durations } from '../../../base/durations.ts';
 import { KvraftError } from '../../../common/errors.ts';
@@ -137,6 +138,7 @@ export class Proposals<Result> {
     for (const id of this.#unsent) {
       const pending = this.#pending.get(id);
       if (pending === undefined) continue;
+      assert(pending.sentMs === null, 'a queued proposal is not in flight');
       const largeBytes = largeBytesOf(pending);
       if (
         largeBytes > 0 &&
@@ -245,12 +247,14 @@ export class Proposals<Result> {
   #takeBack(pending: Pending<Result>): void {
     if (pending.sentMs === null) return;
     this.#largeBytes -= largeBytesOf(pending);
+    assert(this.#largeBytes >= 0, 'the capacity of a proposal is released once');
     if (this.#held.length === 0) return;
     this.#unsent.unshift(...this.#held.splice(0));
     this.#onCapacity();
   }
 
   #fail(pending: Pending<Result>, error: KvraftError): void {
+    assert(pending.sends >= 0, 'a proposal is refused at most as often as it was sent');
     this.#end(pending.id);
     this.#failed++;
     const { code, message, retryable } = error;
@@ -263,6 +267,7 @@ export class Proposals<Result> {
     if (pending === undefined) return undefined;
     this.#pending.delete(id);
     this.#bytes -= pending.command.length;
+    assert(this.#pending.size > 0 || this.#bytes === 0, 'only pending proposals take space');
     this.#takeBack(pending);
     return pending;
   }

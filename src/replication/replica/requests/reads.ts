@@ -120,6 +120,7 @@ export class Reads {
   /** Groups the queued reads, and returns the context for their read index request. */
   ask(nowMs: number): number {
     assert(this.hasUnasked, 'a group of reads is not empty');
+    assert(this.count >= this.#unasked.length, 'each read is answered once');
     this.#pace.began(nowMs, this.#unasked.length);
     const context = this.#nextContext++;
     this.#asked.set(context, { context, askedMs: nowMs, reads: this.#unasked });

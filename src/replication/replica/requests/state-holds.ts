@@ -1,3 +1,4 @@
+import { assert } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import type { Store } from '../../store/store.ts';
@@ -99,6 +100,7 @@ export class StateHolds {
     try {
       const isDurable = index <= this.#store.durablePosition.index;
       const state = isDurable ? this.#store.holdState() : this.#store.holdAppliedState();
+      assert(state.position.index >= index, 'a held state has all writes before its request');
       return { ok: true, state, stampMs: Math.max(Math.floor(stampMs), state.position.stampMs) };
     } catch (error) {
       if (!(error instanceof KvraftError)) throw error;
