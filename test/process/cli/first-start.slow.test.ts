@@ -191,6 +191,7 @@ test('init writes a readable configuration and overwrites it only with --force',
     `config.json defines 2 servers. Copy this file and cluster-secret to each machine, and run:
   kvraft server 0   # on kv-0.example
   kvraft server 1   # on kv-1.example
+The cluster starts once all of them are running.
 `,
   );
   const text = readFileSync(file, 'utf8');
@@ -199,6 +200,7 @@ test('init writes a readable configuration and overwrites it only with --force',
     `{
   "path": "./data",
   "clusterSecretFile": "cluster-secret",
+  "founding": "all",
   "servers": [
     { "Id": 0, "Hostname": "kv-0.example", "ClientPort": 8000, "LogPort": 9000, "HttpPort": 8100 },
     { "Id": 1, "Hostname": "kv-1.example", "ClientPort": 8000, "LogPort": 9000, "HttpPort": 8100 }
