@@ -50,6 +50,7 @@ export function localOf(parts: LocalParts, { writeCount, changedIndex }: Writes 
     ),
     entries: Array.from(addressBook.entries, ([id, entry]) => ({ id, ...entry })),
     connected: members.filter((id) => transport.connected(id)),
+    silent: node.progress().flatMap(({ member, recentActive }) => (recentActive ? [] : serverOf(member))),
     doubt: verdicts.exclusion?.kind === 'diverged' ? 'diverged' : null,
   };
 }

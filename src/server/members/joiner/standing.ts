@@ -76,6 +76,8 @@ export interface Local extends Standing, Holdings, Pick<Roster, 'appliedIndex' |
   readonly electorates: readonly (readonly number[])[];
   /** The other members to which it has a connection. */
   readonly connected: readonly number[];
+  /** On the leader: the members that do not respond. The connection to a machine that has failed lasts much longer. */
+  readonly silent?: readonly number[];
   /** `superseded`: it has met a cluster that replaces its own. `diverged`: the leader's history contradicts its log. */
   readonly doubt: 'superseded' | 'diverged' | null;
   /** Whether Redis has changed its files, which can then have writes that the cluster lacks. */

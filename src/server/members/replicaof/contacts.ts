@@ -194,5 +194,5 @@ export class Contacts {
   }
 }
 
-const isMissing = ({ hasLeader, connected, serverId }: Local, id: number): boolean =>
-  hasLeader !== true || (id !== serverId && !connected.includes(id));
+const isMissing = ({ hasLeader, connected, silent = [], serverId }: Local, id: number): boolean =>
+  hasLeader !== true || (id !== serverId && (!connected.includes(id) || silent.includes(id)));
