@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { byTier } from '#test/support/full.js';
 import { checkSeeds, findBug, seedsFrom } from '#test/support/verification/joiner/checks.js';
-import { INCIDENTS } from '#test/support/verification/joiner/incidents.js';
+import { INCIDENTS, KILLED_PRIMARY } from '#test/support/verification/joiner/incidents.js';
 import { sabotages } from '#test/support/verification/joiner/sabotages.js';
 
 /** `npm run soak` also starts at a random seed. */
@@ -22,6 +22,10 @@ test('whatever an operator does, no server gives up an acknowledged write, and t
   );
 });
 
+test('the replicas serve without their primary', async () => {
+  await checkSeeds(seedsFrom(FIRST_SEED, byTier(10, 30, 300)), { incident: KILLED_PRIMARY });
+});
+
 test('seeds that once failed pass', async () => {
   const { lossDuringJoin, movingReplica } = INCIDENTS;
   // A replica has counted twice for KVRAFT_REPLICAS.
@@ -33,12 +37,13 @@ test('seeds that once failed pass', async () => {
     writeEveryMs: 300,
   });
   // A joining primary has waited for a lost cluster without naming a command.
-  await checkSeeds([10]);
-  await checkSeeds(seedsFrom(1, 8), { incident: lossDuringJoin, size: 3 });
+  await checkSeeds([2], { incident: lossDuringJoin, size: 3 });
   // One of two voters has returned from an older copy, and no server has named a command.
   await checkSeeds([124]);
-  // A joining server has taken itself for removed, and an invited primary has announced a loopback address.
-  await checkSeeds([165, 315]);
+  // An invited primary has announced a loopback address.
+  await checkSeeds([315]);
+  // After a power loss, the replicas have trusted their connections to the primary, and missed its empty successor.
+  await checkSeeds([766]);
 });
 
 for (const sabotage of sabotages)

@@ -1,5 +1,6 @@
 /** What can happen to a whole deployment in one round. */
 import type { Local } from '#dist/server/members/joiner/standing.js';
+import { SimFailure } from '#dist/verification/sim/failure.js';
 import { ROLLOUT_MS, type Container } from './container.ts';
 import type { Operator } from './operator.ts';
 
@@ -89,6 +90,18 @@ export const FIRST_START: Incident = {
         if (operator.world.prng.chance(0.7)) await operator.copyDump(replica, primary);
     }
     await operator.startAll(operator.world.pick([10, 2_000]));
+  },
+};
+
+export const KILLED_PRIMARY: Incident = {
+  name: 'a killed primary',
+  isRoutine: true,
+  canHappen: hasThreeVoters,
+  async run(operator) {
+    const [primary, ...replicas] = operator.containers as [Container, ...Container[]];
+    await operator.remove(primary);
+    if (!(await operator.world.servesSoon(replicas)))
+      throw new SimFailure('the replicas do not serve without their primary');
   },
 };
 

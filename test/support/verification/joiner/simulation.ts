@@ -72,16 +72,6 @@ function missingWrite({ world: { ledger }, deployment, containers }: Operator): 
     : `write ${missing.id} is not served, and no server that has it names a command`;
 }
 
-/** Whether one of these servers acknowledges a write. */
-async function acknowledges(world: World, containers: readonly Container[]): Promise<boolean> {
-  const writes = containers.flatMap((each) => world.send(each) ?? []);
-  await world.pass(250);
-  return world.until(
-    () => writes.some(({ isAcknowledged }) => isAcknowledged),
-    writes.length === 0 ? 0 : 1_000,
-  );
-}
-
 async function checkQuorum(operator: Operator, before: Local, voters: readonly Container[]): Promise<void> {
   const { world, touched, containers, deployment } = operator;
   const intact = voters.filter((each) => !touched.has(each));
@@ -92,8 +82,7 @@ async function checkQuorum(operator: Operator, before: Local, voters: readonly C
   if (operator.hasCommanded || !isUnchanged || before.electorates.length > 1 || intact.length < needed)
     return;
   if (before.isUnused || touched.size > 1 || !intact.every((each) => containers.includes(each))) return;
-  for (let attempt = 0; attempt < 40; attempt++) if (await acknowledges(world, intact)) return;
-  throw new SimFailure('a cluster with a quorum does not serve');
+  if (!(await world.servesSoon(intact))) throw new SimFailure('a cluster with a quorum does not serve');
 }
 
 /** Waits until the deployment is whole, and runs the commands that this needs. */
@@ -106,7 +95,7 @@ async function settle(operator: Operator, { name, isRoutine }: Incident): Promis
     // A conflict can take a moment to show.
     if (await world.until(isDone, REACTION_MS)) {
       await world.pass(1_500);
-      if (isDone() && (await acknowledges(world, [world.pick(containers)])) && (await haveOneState(operator)))
+      if (isDone() && (await world.acknowledges([world.pick(containers)])) && (await haveOneState(operator)))
         return;
     }
     const missing = missingWrite(operator);

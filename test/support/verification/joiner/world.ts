@@ -155,6 +155,22 @@ export class World implements Surroundings {
     return write;
   }
 
+  /** Whether one of these servers acknowledges a write now. */
+  async acknowledges(containers: readonly Container[]): Promise<boolean> {
+    const writes = containers.flatMap((each) => this.send(each) ?? []);
+    await this.pass(250);
+    return this.until(
+      () => writes.some(({ isAcknowledged }) => isAcknowledged),
+      writes.length === 0 ? 0 : 1_000,
+    );
+  }
+
+  /** Allows for ten seconds of starts and elections. */
+  async servesSoon(containers: readonly Container[]): Promise<boolean> {
+    for (let attempt = 0; attempt < 40; attempt++) if (await this.acknowledges(containers)) return true;
+    return false;
+  }
+
   onOpened(container: Container): void {
     const { server, startedMs } = container;
     this.ledger.released.delete(container);
