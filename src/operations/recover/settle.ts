@@ -43,7 +43,7 @@ function checkChoice({ gives, remedy, canLoadFiles }: Settlement, keep: Settling
   if (gives === null) throw refused(remedy);
   const toLoad = canLoadFiles
     ? '--keep files to load them instead'
-    : 'to use them instead, copy them to the server without replicaof, restart that, and run kvraft settle --keep files there';
+    : 'to use them instead, run kvraft settle --keep files beside a member that has them and starts without replicaof';
   if (gives === 'files' && (keep === undefined || (keep === 'files' && !canLoadFiles)))
     throw refused(`add --keep cluster to give up Redis's files, or ${toLoad}`);
   if (gives !== 'files' && keep === 'files')

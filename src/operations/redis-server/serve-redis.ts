@@ -40,6 +40,8 @@ export async function prepareRedis(translation: Translation) {
     writePidFile(translation, logger);
     logSurroundings(translation, logger);
     let isStopping = false;
+    const fail = (error: unknown): void =>
+      onFatal(error instanceof Error ? error : new Error(messageOf(error)));
     /** Resolves when `run` is a started server again. */
     let restarted = Promise.resolve();
     const restart: RunParts['restart'] = (change) => {
@@ -48,11 +50,10 @@ export async function prepareRedis(translation: Translation) {
         await run.stop();
         await change();
         run = await startRun(parts);
-        if (!isStopping) await run.open();
+        // A stop does not wait for this, because it can include a load.
+        if (!isStopping) run.open().catch(fail);
       };
-      restarted = again().catch((error: unknown) =>
-        onFatal(error instanceof Error ? error : new Error(messageOf(error))),
-      );
+      restarted = again().catch(fail);
     };
     let onShutdown = (): void => undefined;
     const shutdown = new Promise<string>((resolve) => (onShutdown = () => resolve('SHUTDOWN')));

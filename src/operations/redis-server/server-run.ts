@@ -6,6 +6,7 @@ import { encodeUtf8 } from '../../base/byte-strings.ts';
 import type { Logger } from '../../base/logger.ts';
 import { isLoopback } from '../../base/loopback.ts';
 import { nodeClock } from '../../base/node-clock.ts';
+import { poll } from '../../base/retry.ts';
 import type { Client } from '../../client/index.ts';
 import { messageOf } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
@@ -37,6 +38,8 @@ import type { Volume } from './volume.ts';
 
 /** For each request of the server to itself, which can follow the replay of a long log. */
 export const OWN_TIMEOUT_MS = 600_000;
+
+const RESTORE_CHECK_MS = 100;
 
 type PortSettings = Omit<RedisSettings, 'replication'>;
 
@@ -280,8 +283,17 @@ export async function startRun(parts: RunParts): Promise<Run> {
     waiting.loaded();
     volume.unmark('not-ready');
   };
+  let configureLater = isAlone ? null : configure;
+  /** An interrupted restore refuses the requests until it has been repeated, and probes must not wait for that. */
+  const configureFirst = async (): Promise<void> => {
+    let isOver = false;
+    const first = configure().finally(() => (isOver = true));
+    await Promise.race([first, poll(() => isOver || server.isHalfRestored, { delayMs: RESTORE_CHECK_MS })]);
+    if (isOver) return first;
+    configureLater = () => first.catch(configure);
+  };
   const serveExisting = async (): Promise<void> => {
-    if (isAlone) await configure();
+    if (isAlone) await configureFirst();
     if (plan !== null) {
       logger.info({}, `starting without data, because there is no file to load in ${volume.directory}`);
       await recordLoad(plan, setup, server.version);
@@ -298,7 +310,7 @@ export async function startRun(parts: RunParts): Promise<Run> {
       warnOfOutputLimits(settings, server, logger);
     });
     logReady(settings, logger);
-    replicas.start(isAlone ? null : configure);
+    replicas.start(configureLater);
   };
   const open = (): Promise<void> =>
     prepare().catch(async (error: unknown) => {

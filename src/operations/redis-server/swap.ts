@@ -141,18 +141,15 @@ const returnSteps = ({ name, dropInFile }: RedisUnit, translation: Translation, 
     async run() {
       rmSync(dropInFile);
       run('systemctl', 'daemon-reload');
-      const changeUnit = async (): Promise<boolean> => {
-        outputOf('systemctl', 'reset-failed', name);
-        if (outputOf('systemctl', starts ? 'restart' : 'stop', name) === null) return false;
-        return !starts || becomesReady(name, () => isListening(translation), Infinity);
-      };
-      let isBack = await changeUnit();
+      // Redis 6 would ignore the guard, so it must not start before the write-back.
+      const hasGuard = (): boolean => isGuarded(translation.directory, translation.files);
+      if (hasGuard()) run('systemctl', 'stop', name);
       // kvraft was killed after its load, or its stop could not save.
-      if (isGuarded(translation.directory, translation.files)) {
-        run('systemctl', 'stop', name);
-        run('kvraft', 'redis-server', '--dir', translation.directory, '--write-back');
-        isBack = await changeUnit();
-      }
+      if (hasGuard()) run('kvraft', 'redis-server', '--dir', translation.directory, '--write-back');
+      outputOf('systemctl', 'reset-failed', name);
+      const isBack =
+        outputOf('systemctl', starts ? 'restart' : 'stop', name) !== null &&
+        (!starts || (await becomesReady(name, () => isListening(translation), Infinity)));
       if (!isBack) throw failure(`neither kvraft nor Redis has started. The log ends with:\n${logOf(name)}`);
     },
   },

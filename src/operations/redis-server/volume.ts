@@ -20,6 +20,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, s
 import { rm } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import { oneAtATime } from '../../base/one-at-a-time.ts';
 import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { isMoved, refuseMovedData } from '../../server/members/moved-data.ts';
@@ -66,6 +67,8 @@ interface EarlierData {
   /** Relative to the volume. */
   readonly path: string;
   readonly marks: readonly Mark[];
+  /** Absent before release 7. */
+  readonly record?: SyncRecord;
 }
 
 export interface Comparison {
@@ -265,7 +268,10 @@ export class Volume implements MemberVolume {
   archiveData(): string {
     const path = this.#moveData();
     const marks = (['unchanged', 'nosave'] as const).filter((mark) => this.has(mark));
-    this.mark('loading', JSON.stringify({ path: relative(this.volume, path), marks } satisfies EarlierData));
+    this.mark(
+      'loading',
+      JSON.stringify({ path: relative(this.volume, path), marks, record: this.record } satisfies EarlierData),
+    );
     return path;
   }
 
@@ -284,6 +290,8 @@ export class Volume implements MemberVolume {
     const text = this.has('loading') ? readFileSync(this.#path('loading'), 'utf8') : '';
     const earlier = text === '' ? null : (JSON.parse(text) as EarlierData);
     if (earlier === null || !existsSync(join(this.volume, earlier.path))) return;
+    // The load can have recorded its files already, which would hide that they differ from this data.
+    if (earlier.record !== undefined) this.updateRecord(earlier.record);
     this.unmark('loading');
     renameSync(join(this.volume, earlier.path), this.#data);
     nodeVfs.syncDirectory(this.volume);
@@ -292,6 +300,13 @@ export class Volume implements MemberVolume {
 
   /** Runs a load with its temporary files in the volume, unless TMPDIR is set. A container may have no other space. */
   withTemporaryFiles<T>(work: () => Promise<T>): Promise<T> {
+    return this.#inTurn(() => this.#withTemporaryFiles(work)) as Promise<T>;
+  }
+
+  /** A comparison of files can outlast the run that has begun it. */
+  readonly #inTurn = oneAtATime((work: () => Promise<unknown>) => work());
+
+  #withTemporaryFiles<T>(work: () => Promise<T>): Promise<T> {
     const { TMPDIR: before } = process.env;
     return this.#withDirectory('tmp', (path) => {
       process.env['TMPDIR'] ||= path;

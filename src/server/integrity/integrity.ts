@@ -1,4 +1,5 @@
 import type { Timer } from '../../base/clock.ts';
+import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import { entryIndexOf } from '../../common/fatal-request.ts';
@@ -63,6 +64,8 @@ export interface IntegritySetup extends ClusterKeys {
    * if it has no damage and only lacks the space to catch up.
    */
   readonly onRepairable: (damage: FoundDamage | null) => void;
+  /** See `Announcing`. The server still listens as its configuration says. */
+  readonly announced?: ServerEndpoints | undefined;
   /** Damage that was found before the server was last stopped. */
   readonly knownDamage?: FoundDamage | undefined;
 }
@@ -94,7 +97,7 @@ export async function findObstacle(
   if (others.length === 0) return 'its configuration has no other server';
   const directory = serverDirectory(config, serverId);
   const directoryId = Identity.peek(nodeVfs, directory)?.incarnation ?? '';
-  const address = lastEndpoints(nodeVfs, directory) ?? endpointsOf(ownConfig(setup));
+  const address = setup.announced ?? lastEndpoints(nodeVfs, directory) ?? endpointsOf(ownConfig(setup));
   const obstacle =
     verdictObstacle(new Verdicts({ vfs: nodeVfs, clock: nodeClock, directory, logger }, directoryId)) ||
     (discards ? '' : repairLimit(directory));

@@ -40,7 +40,7 @@ const REASONS: Readonly<Record<string, readonly Reason[]>> = {
   'server/integrity/start-check.ts': [STEP],
   'server/library/open-replica.ts': [ADVICE],
   'server/listeners/threads/thread-link.ts': ['not a failure'],
-  'server/members/joiner/configured-source.ts': [STEP, STEP, STEP],
+  'server/members/joiner/configured-source.ts': [STEP, STEP],
   'server/members/rebuild.ts': [STEP],
   'server/members/replicaof/contacts.ts': [STEP],
   'server/members/replicaof/member-record.ts': [STEP],

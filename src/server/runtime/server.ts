@@ -78,6 +78,7 @@ import type { OpenPart } from '../../replication/replica/open/open-data-director
 /** Shorter than the time for which a command waits at the peer port. */
 const OWN_CHANGE_MS_MAX = 5_000;
 
+const REPLACED = 'to join the cluster that has replaced its own, by itself or with kvraft settle';
 const NOT_JOINED = 'this server has not joined the cluster of its replicaof yet';
 
 /** Users that a server's settings declare, such as its initial ones. */
@@ -156,6 +157,8 @@ export interface RunningServer extends Announcing {
   recover(): Promise<void>;
   /** The version of the last change of a key, plus the number of changes of function libraries. It is still available after `stop`. */
   readonly version: number;
+  /** Whether a restore has begun and not ended. */
+  readonly isHalfRestored: boolean;
   /** The cluster version. */
   readonly release: number;
   /** The users and roles, as far as this server has applied the log. */
@@ -447,7 +450,7 @@ export class Server implements OpenServer {
     machine.changedIndex = store.position.index;
     replica.peers.onOtherCluster = successorCheck(
       () => statusesOf(this.others),
-      (waiting) => this.#supersede(waiting),
+      (waiting) => this.#supersede(this.#setup.isRedisOnly ? REPLACED : waiting),
     );
     replica.start();
     this.#integrity.start();
@@ -586,6 +589,10 @@ export class Server implements OpenServer {
 
   get access(): AccessView {
     return this.#open.machine.access;
+  }
+
+  get isHalfRestored(): boolean {
+    return this.#open.machine.isHalfRestored;
   }
 
   get release(): number {

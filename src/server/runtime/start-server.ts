@@ -74,6 +74,9 @@ const delegate = (
   get access() {
     return current().access;
   },
+  get isHalfRestored() {
+    return current().isHalfRestored;
+  },
   get release() {
     return current().release;
   },

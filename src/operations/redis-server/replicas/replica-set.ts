@@ -6,6 +6,7 @@ import { poll } from '../../../base/retry.ts';
 import { invalid, messageOf } from '../../../common/errors.ts';
 import { supports } from '../../../common/releases.ts';
 import { addressText } from '../../../replication/net/tcp-sockets.ts';
+import { hasCluster } from '../../../server/members/joiner/standing.ts';
 import type { MemberParts } from '../../../server/members/replicaof/local-member.ts';
 import { parseRequest } from '../../../server/members/replicaof/messages.ts';
 import { ReplicaSource } from '../../../server/members/replicaof/replica-source.ts';
@@ -172,12 +173,12 @@ export class ReplicaSet implements Replication {
   async #configure(configure: () => Promise<void>): Promise<boolean> {
     const { member } = this.#source;
     const { logger } = this.#parts;
-    if (member.record.stage !== 'member' || member.local.hasLeader !== true) return false;
+    if (!hasCluster(member.local) || member.local.hasLeader !== true) return false;
     if (!this.settings.isPrimary && !isEdited(this.settings, member.record.settings)) return true;
     try {
       if (!(await this.#isUnanimous())) return false;
       await configure();
-      member.remember({ settings: this.settings.digests });
+      if (member.record.stage === 'member') member.remember({ settings: this.settings.digests });
       logger.succeeded('redis-settings');
       return true;
     } catch (error) {

@@ -132,7 +132,7 @@ export class ConfiguredSource implements Source {
       own.stage === 'waiting'
         ? 'this server has no data'
         : "the cluster has all of this server's writes, but does not accept its data";
-    logger.warn(admission.joins, `${cause}: joining its cluster as a new member`);
+    logger.info(admission.joins, `${cause}: joining its cluster as a new member`);
     await restart(admission.joins, isStillSafe);
   }
 }

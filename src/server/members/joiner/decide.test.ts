@@ -13,7 +13,14 @@ const END = { term: 2, index: 10 };
 /** Server 1 of three voters, which has data and no leader. */
 const OWN: Local = {
   ...{ stage: 'member', serverId: 1, member: memberId(1, 1), clusterId: 'own', replaces: [] },
-  ...{ isUnused: false, hasPendingEntries: false, hasLeader: false, doubt: null, appliedIndex: 10 },
+  ...{
+    isUnused: false,
+    hasPendingEntries: false,
+    hasLeader: false,
+    isLeader: false,
+    doubt: null,
+    appliedIndex: 10,
+  },
   ...{ logEnd: END, acknowledged: END, lastWrite: { term: 2, index: 8 } },
   ...{ members: [0, 1, 2], electorates: [[0, 1, 2]], connected: [] },
   entries: [0, 1, 2].map((id) => ({ id, at: endpointsOf(id) })),
@@ -33,6 +40,9 @@ const successor = (fields: Partial<Answer> = {}) => stranger({ replaces: ['own']
 /** An empty server at the address of a member. */
 const emptied = (id: number, fields: Partial<Answer> = {}) =>
   answer(0, `empty-${id}`, { stage: 'waiting', isUnused: true, at: endpointsOf(id), ...fields });
+
+const unproven = (fields: Partial<Roster>) =>
+  fellow(0, { hasLeader: true, roster: roster(fields), timeline: { terms: [[2, 20]], lastIndex: 20 } });
 
 const roster = (fields: Partial<Roster>): Roster => ({
   ...{ isLeader: true, appliedIndex: 20, members: [0, 2], known: [], entries: [], areReplicated: true },
@@ -94,6 +104,9 @@ const ROWS: Record<string, Row[]> = {
   'a server that its leader does not contact': [
     ['is a member', {}, [leader({ members: [0, 1, 2] })], 'stay'],
     ['was removed', {}, [leader()], 'rebuild removed'],
+    ['was removed before the timeline began', {}, [unproven({ known: [OWN.member] })], 'rebuild removed'],
+    ['is unknown to a history that proves nothing', {}, [unproven({})], 'refuse removed'],
+    ['was removed by a sole voter without proof', { electorates: [[0]] }, [unproven({ known: [OWN.member] })], 'refuse removed'],
     ['was removed, and has no permission', {}, [leader()], 'refuse removed', NONE],
     ['is ahead of the one that answers', {}, [leader({ isLeader: false, appliedIndex: 9 }, timeline(9))], 'stay'],
     ['can have its addition in its log', { hasPendingEntries: true }, [leader({ appliedIndex: 10 })], 'stay'],

@@ -68,6 +68,9 @@ const rebuild = (reason: Rebuild['reason'], successor?: Answer): Decision => ({
 
 export const isEmpty = ({ isUnused, hasPendingEntries }: Local): boolean => isUnused && !hasPendingEntries;
 
+const hasQuorumWithout = ({ electorates }: Local, isMissing: (id: number) => boolean): boolean =>
+  electorates.every((voters) => 2 * voters.filter(isMissing).length < voters.length);
+
 export function decide(own: Local, answers: readonly Answer[], permissions: Permissions): Decision {
   const current = answers.filter(({ clusterId }) => !answers.some((each) => replaces(each, clusterId)));
   if (own.stage === 'waiting') return withoutData(own, current, permissions);
@@ -142,8 +145,13 @@ function whenExcluded(own: Local, fellows: readonly Answer[], { rebuilds }: Perm
   // A server that is behind this one may not know of this one's addition yet, which can also be among its pending entries.
   const indexMin = own.appliedIndex + Number(own.hasPendingEntries);
   const informed = led.find((each) => each.roster.appliedIndex >= indexMin && !contradicts(each));
-  if (informed !== undefined) return rebuilds ? rebuild('removed', informed) : refuse('removed');
-  return leader !== undefined && contradicts(leader) ? diverged(leader) : null;
+  if (informed === undefined) return leader !== undefined && contradicts(leader) ? diverged(leader) : null;
+  // Where the timeline says nothing, Raft's guarantee is the proof. That does not cover a sole voter, which can be an older copy.
+  const isProven =
+    isEmpty(own) ||
+    (informed.timeline !== undefined && holds(informed.timeline, own.acknowledged) === true) ||
+    (informed.roster.known.includes(own.member) && own.electorates.every((voters) => voters.length > 1));
+  return rebuilds && isProven ? rebuild('removed', informed) : refuse('removed', informed);
 }
 
 /**
@@ -160,9 +168,7 @@ function whenVolumesAreLost(
   const others = own.members.filter((id) => id !== own.serverId);
   const missing = others.filter((id) => !fellows.some(({ serverId }) => serverId === id));
   const occupants = new Map(missing.map((id) => [id, occupantOf(id, own, answers)]));
-  const hasQuorum = (voters: readonly number[]): boolean =>
-    2 * voters.filter((id) => occupants.get(id) === undefined).length > voters.length;
-  if (own.electorates.every(hasQuorum)) return null;
+  if (hasQuorumWithout(own, (id) => occupants.get(id) !== undefined)) return null;
   const found = [...occupants.values()].filter((each) => each !== undefined);
   const isCache = [own, ...found].every((each) => each.isCache === true);
   const rival = found.find((each) => hasCluster(each) && !each.isUnused);

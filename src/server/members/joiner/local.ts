@@ -44,6 +44,7 @@ export function localOf(parts: LocalParts, { writeCount, changedIndex }: Writes 
     replaces: replica.formerClusterIds,
     isUnused: writeCount === 0,
     hasLeader: replica.leaderServer() !== null,
+    isLeader: replica.isLeader,
     lastWrite: changedTerm == null ? logEnd : { term: changedTerm, index: changedIndex },
     electorates: [conf.voters, conf.votersOutgoing].flatMap((each) =>
       each.length > 0 ? [each.map(serverOf)] : [],

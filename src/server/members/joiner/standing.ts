@@ -70,7 +70,8 @@ export interface Holdings extends Pick<Standing, 'isUnused'> {
   readonly lastWrite: LogPosition;
 }
 
-export interface Local extends Standing, Holdings, Pick<Roster, 'appliedIndex' | 'members' | 'entries'> {
+export interface Local
+  extends Standing, Holdings, Pick<Roster, 'isLeader' | 'appliedIndex' | 'members' | 'entries'> {
   readonly member: MemberId;
   /** The voters, and during a joint configuration also the outgoing ones. A majority of each list is a quorum. */
   readonly electorates: readonly (readonly number[])[];

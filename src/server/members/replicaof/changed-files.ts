@@ -1,4 +1,5 @@
 /** Redis can have run on a server's volume since its last start. Its files then have writes that no other copy has, unless they show otherwise. */
+import { messageOf } from '../../../common/errors.ts';
 
 /** The files that Redis would load from a server's directory. */
 export interface RedisFiles {
@@ -23,7 +24,7 @@ export class ChangedFiles {
     this.difference = files.changed.length === 0 ? '' : null;
   }
 
-  /** Reading the files can take minutes, so this does it once for each `loaded`. */
+  /** Reading the files can take minutes, so this does it once for each `loaded`, even if it fails. Never rejects. */
   compareWith(loaded: object | null): Promise<void> {
     const text = JSON.stringify(loaded);
     if (this.difference === '') return Promise.resolve();
@@ -33,9 +34,10 @@ export class ChangedFiles {
       if (difference === null) await this.dismiss(false);
       else if (this.difference !== '') this.difference = difference;
     };
-    const done = (this.#compared?.done ?? Promise.resolve()).then(compare, compare);
+    const done = compare().catch((error: unknown) => {
+      if (this.difference !== '') this.difference = `they cannot be compared (${messageOf(error)})`;
+    });
     this.#compared = { loaded: text, done };
-    done.catch(() => (this.#compared = undefined));
     return done;
   }
 

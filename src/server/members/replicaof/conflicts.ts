@@ -23,6 +23,20 @@ export function describeConflict(decision: Decision, own: Local, files: string):
   const other = rival === undefined ? 'its primary' : `the server at ${addressText(rival.address)}`;
   const giveWay = (cause: string): Described =>
     settledBy('data', cause, `move this server's data aside and join ${other}`);
+  if (
+    rival?.isUnused === true &&
+    rival.isSource &&
+    !own.isUnused &&
+    rival.clusterId !== own.clusterId &&
+    !rival.replaces.includes(own.clusterId)
+  ) {
+    const recover = `if most voters of this server's cluster are gone for good, run kvraft recover ${own.serverId} ${HERE}, and then `;
+    return {
+      cause: `${other} belongs to another cluster, which has never had a key`,
+      remedy: `${own.hasLeader === true ? '' : recover}correct replicaof, or run kvraft settle beside that server to give it this data`,
+      gives: null,
+    };
+  }
   if (decision.step === 'stay') {
     const cause = `${other} belongs to another cluster`;
     if (rival?.isSource === true) return giveWay(cause);
@@ -34,10 +48,11 @@ export function describeConflict(decision: Decision, own: Local, files: string):
     };
   }
   switch (decision.conflict) {
-    case 'superseded':
     case 'removed':
+      return giveWay('the cluster has removed this server, and cannot show that it has all of its writes');
+    case 'superseded':
       return giveWay(
-        "another cluster has replaced this server's, and can lack writes that this one has acknowledged",
+        "another cluster has replaced this server's, and cannot show that it has all writes that this one has acknowledged",
       );
     case 'diverged':
       return giveWay(

@@ -21,6 +21,8 @@ import { delayMs, missingReplicas, REPLICAS_VARIABLE } from './replica-wait.ts';
 const TICK_MS = { settled: 500, searching: 200, joining: 50 } as const;
 /** After this long without a majority, the log says what to do. */
 const OUTAGE_MS = 10_000;
+/** If all voters refuse, the leadership goes round no faster than this. */
+const HAND_OVER_EVERY_MS = 5_000;
 
 const NO_REPLICAS =
   'NOREPLICAS This server has no data, and waits for the replicas of min-replicas-to-write.';
@@ -51,6 +53,7 @@ export class ReplicaSource implements Source {
   #startedMs = Infinity;
   /** The last time at which the server knew a leader, or Infinity once an outage has been logged. */
   #ledMs = 0;
+  #handOverMs = 0;
   #isEnlisting = false;
   #isRecovering = false;
 
@@ -299,7 +302,7 @@ export class ReplicaSource implements Source {
     const { primary } = this.contacts;
     if (own.hasChangedFiles === true && typeof primary !== 'string')
       if (own.stage === 'waiting' || primary.standing.clusterId === own.clusterId)
-        this.#files.compareWith(primary.loaded).catch((error: unknown) => this.onOutcome(error));
+        void this.#files.compareWith(primary.loaded);
     if (own.stage === 'joining') this.#completeJoin(own);
     this.#watchOutage(own);
     if (own.stage !== 'member') return;
@@ -307,6 +310,7 @@ export class ReplicaSource implements Source {
     const { clusterId, discards = [] } = member.record;
     if (own.clusterId !== '' && (own.clusterId !== clusterId || discards.includes(clusterId)))
       member.remember({ clusterId: own.clusterId, replaces: own.replaces, discards: own.discards });
+    if (own.isLeader && this.isRefusing) this.#handOver(own);
     if (own.hasLeader !== true || this.#isEnlisting) return;
     // An attempt can take seconds, which must not delay a claim. The next tick repeats one that has failed.
     this.#isEnlisting = true;
@@ -314,6 +318,16 @@ export class ReplicaSource implements Source {
       .enlist()
       .catch((error: unknown) => logger.debug({}, `cannot update this server's entry: ${messageOf(error)}`))
       .finally(() => (this.#isEnlisting = false));
+  }
+
+  /** Sentinels and clients look for the leader, so that must be a server which serves. The next one may refuse too, and passes it on. */
+  #handOver({ electorates: [voters = []], connected, serverId }: Local): void {
+    const { clock, network } = this.#parts;
+    const others = voters.filter((id) => connected.includes(id)).sort((a, b) => a - b);
+    const server = others.find((id) => id > serverId) ?? others[0];
+    if (server === undefined || clock.monotonicMs() < this.#handOverMs) return;
+    this.#handOverMs = clock.monotonicMs() + HAND_OVER_EVERY_MS;
+    network.askSelf({ ask: 'change-members', change: { kind: 'transfer', server } }).catch(() => undefined);
   }
 
   #completeJoin({ entries, serverId }: Local): void {

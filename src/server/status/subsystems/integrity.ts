@@ -3,7 +3,7 @@ import { ageText } from '../../../base/age-text.ts';
 import { entryIndexOf, fatalText } from '../../../common/fatal-request.ts';
 import { excludes } from '../../../replication/replica/integrity/verdicts.ts';
 import { groupBy, idsOf, listed, perServer, type Facts } from '../facts.ts';
-import { isEmptied, type ReplicationFields } from '../member-status.ts';
+import { assignsVotes, isEmptied, type ReplicationFields } from '../member-status.ts';
 import type { IntegrityStatus } from '../parts.ts';
 import { only, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 import { isOfSecureCluster, type SecureFields } from './access.ts';
@@ -178,7 +178,9 @@ export const problems = {
         };
       const rebuild = isOfSecureCluster(server)
         ? 'run `sudo kvraft install --rebuild` on its machine'
-        : `restart it with \`kvraft server ${server.id} --rebuild\``;
+        : assignsVotes(server)
+          ? 'run `kvraft settle` in its container or directory'
+          : `restart it with \`kvraft server ${server.id} --rebuild\``;
       if (isExcluded(server)) {
         const summary = `does not vote or serve, and is waiting ${server.waiting}`;
         return { summary, nextStep: stepForExcluded(server, rebuild) };
