@@ -3,7 +3,7 @@ import { ageText } from '../../../base/age-text.ts';
 import { entryIndexOf, fatalText } from '../../../common/fatal-request.ts';
 import { excludes } from '../../../replication/replica/integrity/verdicts.ts';
 import { groupBy, idsOf, listed, perServer, type Facts } from '../facts.ts';
-import { assignsVotes, isEmptied, type ReplicationFields } from '../member-status.ts';
+import { assignsVotes, isEmptied, type KnownAddress, type ReplicationFields } from '../member-status.ts';
 import type { IntegrityStatus } from '../parts.ts';
 import { only, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 import { isOfSecureCluster, type SecureFields } from './access.ts';
@@ -59,7 +59,9 @@ export const metrics: Metrics = (to, { integrity }) => {
   to.counter('kvraft_scrub_bytes_total', 'Bytes that scrubs have verified.', scrubbedBytes);
 };
 
-type Status = ReplicationFields & IntegrityFields & SecureFields;
+type Status = ReplicationFields &
+  IntegrityFields &
+  SecureFields & { readonly places?: readonly KnownAddress[] };
 
 /** The threshold of the alert in deploy/alerts.yaml. */
 const REPAIR_SHOWN_MS = 24 * 3_600_000;
