@@ -113,15 +113,17 @@ export class Answers {
     const own = member.local;
     const { clusterId, replaces, addresses } = invitation;
     if (own.stage === 'waiting') {
-      // An outdated replica must not keep this server from a cluster that can admit it.
-      const isLed = (id: string | undefined): boolean =>
-        joiner.answers(own).some(({ answer }) => answer.clusterId === id && answer.hasLeader === true);
-      if (clusterId === own.invitedTo || isLed(clusterId) || !isLed(own.invitedTo))
+      // Another cluster must not keep this server from one that can admit it.
+      const isLed = joiner
+        .answers(own)
+        .some(({ answer }) => answer.clusterId === own.invitedTo && answer.hasLeader === true);
+      if (clusterId === own.invitedTo || replaces.includes(own.invitedTo ?? '') || !isLed)
         member.remember({ invitation });
       return;
     }
     const at = addresses.find(({ id }) => id === claimant);
-    if (!own.isUnused || clusterId === own.clusterId || at === undefined)
+    // Two clusters could otherwise take a joining server from each other without end.
+    if (!own.isUnused || own.stage === 'joining' || clusterId === own.clusterId || at === undefined)
       throw invalid('it belongs to another cluster');
     this.claim = invitation;
     const address = { host: at.host, port: at.logPort };
