@@ -197,13 +197,16 @@ function outranks({ logEnd: own, serverId }: Local, { logEnd, serverId: otherId 
 
 /** A cluster with a quorum keeps serving, whoever else claims its addresses. */
 function besideStrangers(own: Local, strangers: readonly Answer[], { followsOnly }: Permissions): Decision {
+  // Two recoveries of one cluster can know of each other only through a third server.
+  const isSibling = ({ clusterId, replaces }: Answer): boolean =>
+    !own.replaces.includes(clusterId) && replaces.some((id) => own.replaces.includes(id));
   // An empty server at the address of a member is about to be invited.
   const rivals = strangers.filter(
     (each) =>
       hasCluster(each) &&
       (each.isSource
         ? !each.isUnused || each.expected === undefined
-        : each.isVisitor === true && !each.isUnused),
+        : (each.isVisitor === true || isSibling(each)) && !each.isUnused),
   );
   const source = rivals.find(({ isSource }) => isSource);
   const isStranded = own.hasLeader !== true && source !== undefined;

@@ -44,8 +44,8 @@ test('seeds that once failed pass', async () => {
   await checkSeeds([315]);
   // After a power loss, the replicas have trusted their connections to the primary, and missed its empty successor.
   await checkSeeds([766]);
-  // Two recovered clusters have taken turns inviting the primary.
-  await checkSeeds([38]);
+  // Two recovered clusters have taken turns inviting the primary, and have not reported each other.
+  await checkSeeds([38, 313]);
 });
 
 for (const sabotage of sabotages)
