@@ -113,7 +113,8 @@ export async function withSource<T>(
       return useStream(storage.prefix + newest.name, () => storage.read(newest.name), { isSelected: true });
     if (end === undefined && !isPointInTime) {
       const { backups, timelines } = archive.inventory;
-      if (isUrl(location) || backups.length + timelines.length > 0) throw withoutBackup(storage);
+      if (isUrl(location) || timelines.length > 0 || backups.some(({ isGenerated }) => isGenerated))
+        throw withoutBackup(storage);
       return useConverted({ path: location, name: location }, () => Promise.reject(withoutBackup(storage)));
     }
     await options.beforeReplay?.();

@@ -41,6 +41,8 @@ export interface Replacement {
 export interface ReplaceRules {
   /** Returns the directory or URL for the copy of the earlier data. It throws if there is no lasting place. */
   readonly findKeepDirectory: () => string;
+  /** Receives that directory, unless it is a URL, and then the copy in it. */
+  readonly onCreated: (path: string) => void;
   /** Throws `NotStarted` if `confirm` is certain to fail for a cluster with this many keys. */
   readonly requireConfirmable: (keys: number) => void;
   /** Rejects with `NotStarted` unless the user agrees. */
@@ -74,13 +76,12 @@ export const hasData = async (
 export async function replacementOf(
   { client, signal, backup }: Restoring,
   status: RestoreStatus,
-  { request }: RestoreNote,
   rules: ReplaceRules,
 ): Promise<Replacement | null> {
   const { stage, keys, databases, libraries } = status;
   const current = { keys, databases, libraries };
   if (stage === 'partial')
-    return status.backup === backup.head.id || noteIn(status)?.request === request
+    return [status.backup, noteIn(status)?.backup].includes(backup.head.id)
       ? null
       : { current, keepIn: null };
   if (!(await hasData(client, status, signal))) return null;
@@ -91,16 +92,17 @@ export async function replacementOf(
 /** Leaves the cluster ready to begin or resume the restore. Resolves with the status that it had. */
 export function clearCluster(
   restoring: Restoring,
-  note: RestoreNote,
+  request: RestoreNote,
   rules: ReplaceRules,
 ): Promise<RestoreStatus> {
   const { client, signal, backup, info } = restoring;
+  const note = { ...request, backup: backup.head.id };
   const attempt = async (earlierAttempts: number): Promise<RestoreStatus | false> => {
     const status = (await restoreStatusOf(client, signal)) as RestoreStatus;
-    const replacement = await replacementOf(restoring, status, note, rules);
+    const replacement = await replacementOf(restoring, status, rules);
     if (replacement !== null) await rules.confirm(replacement, restoring);
     const step = stepsAfter(client, status);
-    if (replacement?.keepIn != null) await copyAndClear(restoring, replacement.keepIn, step, note, rules);
+    if (replacement?.keepIn != null) await copyAndClear(restoring, replacement.keepIn, status, note, rules);
     else if (status.stage === 'partial') {
       const { kept } = noteIn(status) ?? {};
       if (kept !== undefined) rules.onKept(kept);
@@ -140,24 +142,29 @@ function stepsAfter(client: Client, { attempt: after }: RestoreStatus): Step {
 async function copyAndClear(
   { client, signal, reporter }: Restoring,
   directory: string,
-  step: Step,
+  status: RestoreStatus,
   note: RestoreNote,
   rules: ReplaceRules,
 ): Promise<void> {
+  const step = stepsAfter(client, status);
+  let isHeldByOther = status.stage === 'held';
   const progress = reporter.progress('copying the current data', 'keys');
   let kept: KeptCopy;
   try {
     const target = await copyTarget(directory, client.clusterId, rules, signal);
     await step('hold', note, signal);
+    isHeldByOther = false;
     const onProgress = (keys: number, total: number): void => progress.update(keys, total);
     kept = keptAt((await takeBackup(client, target, { stale: false, signal, onProgress })).location);
   } catch (error) {
     // An interruption must not leave the cluster unavailable either.
-    const outcome = await step('release', note, new AbortController().signal, RELEASE_MS_MAX).then(
-      () => 'nothing was changed',
-      () =>
-        'the data is unchanged, but the cluster can refuse clients until you run this command again, or kvraft restore --discard',
+    const isReleased = await step('release', note, new AbortController().signal, RELEASE_MS_MAX).then(
+      () => !isHeldByOther,
+      () => false,
     );
+    const outcome = isReleased
+      ? 'nothing was changed'
+      : 'the data is unchanged, but the cluster can refuse clients until you run this command again, or kvraft restore --discard';
     throw new NotStarted(
       error instanceof KvraftError ? error.code : 'INVALID_CONFIG',
       `${outcome}: the current data was not copied to ${directory}: ${messageOf(error)}`,
@@ -174,12 +181,15 @@ async function copyAndClear(
 async function copyTarget(
   directory: string,
   clusterId: string,
-  { identity }: ReplaceRules,
+  rules: ReplaceRules,
   signal: AbortSignal,
 ): Promise<BackupTarget> {
-  if (!isUrl(directory)) nodeVfs.makeDirectory(directory);
+  if (!isUrl(directory)) {
+    nodeVfs.makeDirectory(directory);
+    rules.onCreated(directory);
+  }
   const storage = await openStorage(isUrl(directory) ? directory : resolve(directory), signal);
-  const encrypt = await loadRecipients({ recipient: await recipientsOf(identity) });
+  const encrypt = await loadRecipients({ recipient: await recipientsOf(rules.identity) });
   const start = `replaced-${clusterId.slice(0, 8)}-`;
   const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '');
   const name = `${start}${time}-${randomBytes(3).toString('hex')}.kvb${encrypt === null ? '' : '.age'}`;
@@ -188,6 +198,7 @@ async function copyTarget(
     async write(chunks) {
       if (!isUrl(directory)) await removeIncomplete(storage, start);
       await storage.write(name, encrypt?.(chunks) ?? chunks);
+      if (!isUrl(directory)) rules.onCreated(storage.prefix + name);
       return storage.prefix + name;
     },
   };

@@ -25,6 +25,8 @@ export interface RestoreNote {
   readonly startedMs: number;
   /** The cluster's last version at `startedMs`. */
   readonly version: number;
+  /** The ID of the backup that the user has agreed to. The same request can select another one later. */
+  readonly backup?: string;
   readonly kept?: KeptCopy | undefined;
 }
 

@@ -1,4 +1,5 @@
 /** The user's side of a restore that replaces data: the confirmation, and where the earlier data goes. */
+import { lchownSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promised } from '../../backup/promised.ts';
@@ -45,12 +46,24 @@ export class Replacing implements ReplaceRules {
   findKeepDirectory(): string {
     const { keepIn } = this.#options;
     if (keepIn !== undefined) return isUrl(keepIn) ? keepIn : resolve(keepIn);
-    const volume = volumeOf(findConfig(this.#options, process.env), process.env);
+    const volume = this.#findVolume();
     if (volume !== null) return join(volume, 'replaced');
     if (imageLayout(process.env) === null) return process.cwd();
     throw refused(
       'a copy of the current data would be lost with this container: add --keep-in with a mounted directory or s3://bucket/path/',
     );
+  }
+
+  /** The server's user must be able to write and to copy its whole volume, even if root has run the command. */
+  onCreated(path: string): void {
+    const volume = this.#options.keepIn === undefined ? this.#findVolume() : null;
+    if (volume === null || process.getuid?.() !== 0) return;
+    const { uid, gid } = statSync(volume);
+    lchownSync(path, uid, gid);
+  }
+
+  #findVolume(): string | null {
+    return volumeOf(findConfig(this.#options, process.env), process.env);
   }
 
   requireConfirmable(keys: number): void {
