@@ -13,10 +13,10 @@ const historyOf = (serverId: number): PeerHistory => ({
 });
 
 /** Starts server 0, and server 1, which dials it. The server `objector` rejects the other's history. */
-async function startPair(t: TestContext, releases: readonly [number, number], objector: number) {
+async function startPair(t: TestContext, releases: readonly [number, number], objector: number, clone = -1) {
   const compared = new Map<number, PeerHistory>();
   const start = async (serverId: 0 | 1) => {
-    const identity = { ...identityOf(serverId), release: releases[serverId] };
+    const identity = { ...identityOf(serverId), release: releases[serverId], isClone: serverId === clone };
     const server = await startServer(t, { serverId, clock: new ManualClock(), identity });
     server.history = () => historyOf(serverId);
     server.compareHistory = (peer, history) => {
@@ -47,6 +47,12 @@ for (const [objector, name] of ['acceptor', 'dialer'].entries()) {
       assert.deepEqual(compared.get(id), { ...historyOf(id), terms: historyOf(id).terms.slice(-128) });
   });
 }
+
+test("a clone's history is not compared", options, async (t) => {
+  const { dialer, compared } = await startPair(t, [RELEASE, RELEASE], 1, 0);
+  await until(() => dialer.warnings.length > 0);
+  assert.ok(!compared.has(0));
+});
 
 test('no history is exchanged with an earlier build', options, async (t) => {
   const earlier = releaseOf('comparedHistories') - 1;

@@ -190,7 +190,10 @@ export class OutgoingLink {
       state.process = answer.process;
       const { history } = answer;
       const own = history === undefined ? undefined : (handler.history?.() ?? null);
-      state.objection = history && handler.compareHistory?.(this.#target.serverId, history);
+      // Nothing that a clone says may exclude a member.
+      state.objection = answer.isClone
+        ? null
+        : history && handler.compareHistory?.(this.#target.serverId, history);
       return socket.send(encodeProcess(process, handler.identity(), own));
     }
     if (answer.kind === 'refused' || answer.kind === 'cloned') {

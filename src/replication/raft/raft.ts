@@ -208,7 +208,7 @@ export class Raft extends CoreState<Message> {
    */
   becomeCandidate(): void {
     const { termStepMax = 1, prng } = this.config;
-    // Every leader appends an entry, so the terms since the last one were failed elections.
+    // Every leader appends an entry, so the terms since the last one were failed elections, or skipped by a server that may be outdated.
     const failures = this.term - this.log.lastTerm;
     const skipped = this.mayBeOutdated && termStepMax > 1 ? prng.below(termStepMax) : 0;
     this.mayBeOutdated = false;

@@ -19,9 +19,9 @@ interface HistoriesParts {
  */
 export class Histories {
   readonly #parts: HistoriesParts;
-  readonly #damage: Pick<Damage, 'excludeDiverged'>;
+  readonly #damage: Pick<Damage, 'excludeDiverged' | 'isQuarantined'>;
 
-  constructor(parts: HistoriesParts, damage: Pick<Damage, 'excludeDiverged'>) {
+  constructor(parts: HistoriesParts, damage: Pick<Damage, 'excludeDiverged' | 'isQuarantined'>) {
     this.#parts = parts;
     this.#damage = damage;
   }
@@ -30,7 +30,7 @@ export class Histories {
     const { node, store } = this.#parts;
     return {
       ...committedTimeline(store, node),
-      leads: node.role === 'leader' ? node.confState().voters : [],
+      leads: node.role === 'leader' && !this.#damage.isQuarantined ? node.confState().voters : [],
     };
   }
 

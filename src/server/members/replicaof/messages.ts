@@ -2,7 +2,7 @@
 import { orNull } from '../../../base/or-null.ts';
 import { invalid } from '../../../common/errors.ts';
 import { isEndpoints, type ServerEndpoints } from '../../../replication/net/server-address.ts';
-import type { LogPosition } from '../../../replication/replica/members/timeline.ts';
+import { parseTimeline, type LogPosition } from '../../../replication/replica/members/timeline.ts';
 import type { SettingsReport } from '../../protocols/redis/replication.ts';
 import type { ServerAt } from '../announcing.ts';
 import type { Standing } from '../joiner/standing.ts';
@@ -70,9 +70,7 @@ const isIntroduction = (value: Partial<Introduction> | null): boolean =>
   isEndpoints(value.at) &&
   isPosition(value.logEnd) &&
   (value.invitedTo === undefined || isText(value.invitedTo)) &&
-  (value.timeline === undefined ||
-    (Number.isSafeInteger(value.timeline?.lastIndex) &&
-      isListOf(value.timeline.terms, (term) => isListOf(term, Number.isSafeInteger))));
+  (value.timeline === undefined || parseTimeline(value.timeline) !== null);
 
 function isRequest(value: Request | null): boolean {
   switch (value?.ask) {
