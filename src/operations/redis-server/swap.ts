@@ -135,6 +135,14 @@ async function start(
     );
 }
 
+const isActive = (unit: string): boolean => outputOf('systemctl', 'is-active', unit) !== null;
+
+/** The running units that can stop with this one. */
+const activeDependentsOf = (name: string): string[] =>
+  (outputOf('systemctl', 'list-dependencies', '--reverse', '--all', '--plain', '--full', name) ?? '')
+    .split(/\s+/)
+    .filter((unit) => /\.\w+$/.test(unit) && isActive(unit));
+
 const returnSteps = ({ name, dropInFile }: RedisUnit, translation: Translation, starts: boolean): Step[] => [
   {
     what: `remove ${dropInFile}, and go back to Redis`,
@@ -142,15 +150,19 @@ const returnSteps = ({ name, dropInFile }: RedisUnit, translation: Translation, 
       rmSync(dropInFile);
       run('systemctl', 'daemon-reload');
       // Redis 6 would ignore the guard, so it must not start before the write-back.
-      const hasGuard = (): boolean => isGuarded(translation.directory, translation.files);
-      if (hasGuard()) run('systemctl', 'stop', name);
+      const dependents = activeDependentsOf(name);
+      run('systemctl', 'stop', name);
       // kvraft was killed after its load, or its stop could not save.
-      if (hasGuard()) run('kvraft', 'redis-server', '--dir', translation.directory, '--write-back');
+      if (isGuarded(translation.directory, translation.files))
+        run('kvraft', 'redis-server', '--dir', translation.directory, '--write-back');
       outputOf('systemctl', 'reset-failed', name);
+      if (!starts) return;
       const isBack =
-        outputOf('systemctl', starts ? 'restart' : 'stop', name) !== null &&
-        (!starts || (await becomesReady(name, () => isListening(translation), Infinity)));
+        outputOf('systemctl', 'start', name) !== null &&
+        (await becomesReady(name, () => isListening(translation), Infinity));
       if (!isBack) throw failure(`neither kvraft nor Redis has started. The log ends with:\n${logOf(name)}`);
+      // As in a restart, the failure of another unit is not Redis's.
+      for (const unit of dependents) if (!isActive(unit)) outputOf('systemctl', 'start', unit);
     },
   },
 ];

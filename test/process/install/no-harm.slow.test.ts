@@ -126,13 +126,12 @@ test('--redis reports a stop at which Redis does not save', { skip }, async () =
   assert.match((await machine.try(SWAP)).stderr, /nothing was changed: .*shutdown-on-sigterm/);
   // Redis ignores this signal, as it does SIGTERM while its save fails. So does kvraft, which is killed once it has guarded the files.
   await machine.run(`sed -i '$d' /etc/redis/redis.conf; mkdir /etc/systemd/system/redis-server.service.d
-    printf '[Service]\\nKillSignal=SIGHUP\\nTimeoutStopSec=10\\n' > /etc/systemd/system/redis-server.service.d/stop.conf`);
+    printf '[Service]\\nKillSignal=SIGHUP\\nTimeoutStopSec=1\\nExecStartPost=+/bin/sh -c "until ${REDIS} -e incr starts; do sleep 0.1; done"\\n' > /etc/systemd/system/redis-server.service.d/stop.conf
+    printf '[Unit]\\nRequires=redis-server.service\\n[Service]\\nExecStart=/bin/sleep infinity\\n' > /etc/systemd/system/shop.service
+    systemctl start shop`);
   assert.match((await machine.try(SWAP)).stderr, /Redis has not saved at its stop[^]*runs Redis again/);
   assert.equal(await programOf(machine), 'Redis');
-  assert.match(
-    await machine.run('journalctl --unit redis-server; cat /var/log/redis/*'),
-    /run kvraft redis-server --write-back/,
-  );
+  assert.equal(await machine.run(`${REDIS} get starts; systemctl is-active shop`), '2\nactive\n');
 });
 
 test("a configuration's own data is moved or refused, and its secret stays", { skip }, async () => {
