@@ -200,7 +200,9 @@ export class Saves implements Snapshots {
     // With `appendonly yes`, Redis ignores a snapshot.
     const isRead = (name: string): boolean => files.isAppendOnly !== (name === files.snapshot);
     const hasFiles = server.version === 0 || entriesIn(volume.directory, files).some(isRead);
-    return hasFiles && (this.#isComplete || savedVersion === server.version);
+    // The other members can have acknowledged writes since the last save.
+    const isComplete = this.#isComplete && (!this.#isMember || volume.record.version === server.version);
+    return hasFiles && (isComplete || savedVersion === server.version);
   }
 
   get isBusy(): boolean {
