@@ -1,8 +1,9 @@
 /** One of the two servers of a comparison, with what an operator can do to it and see of it. */
 import { execFile } from 'node:child_process';
-import { copyFileSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { TestContext } from 'node:test';
+import { isOnlyGuard } from '#dist/migration/aof/guard.js';
 import { until } from '../../support/processes.ts';
 import { programFile } from '../../support/programs.ts';
 import { newDirectory, PATIENCE_MS, RedisService, type Started } from '../../support/redis-service.ts';
@@ -52,9 +53,13 @@ export class Side {
     return join(this.#service.directory, name);
   }
 
-  /** The entries of `dir`, without kvraft's own. */
+  /** The entries of `dir`, without kvraft's own: its data, and a directory that has nothing but its guard. */
   get files(): string[] {
-    return readdirSync(this.pathOf('')).filter((name) => name !== 'kvraft');
+    const isGuard = (path: string): boolean => {
+      const [first, second] = statSync(path).isDirectory() ? readdirSync(path) : [];
+      return first !== undefined && second === undefined && isOnlyGuard(join(path, first));
+    };
+    return readdirSync(this.pathOf('')).filter((name) => name !== 'kvraft' && !isGuard(this.pathOf(name)));
   }
 
   /** Returns false if the server exits instead. */
