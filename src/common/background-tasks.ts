@@ -123,7 +123,7 @@ export const TASKS = {
   'former-cluster': [
     REPEATING,
     'is expected to be a member of another cluster',
-    'if it has lost its data, stop it, move its directory `kvraft` away, and start it with `replicaof` and the address of a member',
+    'run `kvraft settle` beside it; if that finds no conflict and its own keys do not count, start it on an empty volume, with `replicaof` and the address of a member',
   ],
   'replica-files': [
     LASTING_ERROR,

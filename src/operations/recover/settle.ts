@@ -1,4 +1,5 @@
 /** `kvraft settle`: an operator decides what a `redis-server` cannot prove, which is whose data counts. */
+import { counted } from '../../base/counted.ts';
 import type { Settlement, SettleRequest } from '../../server/protocols/redis/replication.ts';
 import type { PeerPort } from '../admin/peer-port.ts';
 import type { Change } from '../change.ts';
@@ -19,7 +20,13 @@ async function ask(port: PeerPort, request: SettleRequest): Promise<Settlement> 
   throw refused(refusal || 'the server is starting, or runs a version before 0.7.0');
 }
 
-function consequences({ gives, changedFiles, canLoadFiles }: Settlement, keep: Settling['keep']): string[] {
+const comparison = ({ own = 0, other }: Settlement['keys']): string =>
+  `This server has ${counted(own, 'key')}${other === undefined ? ': compare that with the other one' : `, and the other one has ${counted(other, 'key')}`}. If this server's data counts, do not continue.`;
+
+function consequences(
+  { gives, changedFiles, canLoadFiles, keys }: Settlement,
+  keep: Settling['keep'],
+): string[] {
   const files = changedFiles.join(', ');
   if (keep === 'files')
     return [
@@ -34,6 +41,7 @@ function consequences({ gives, changedFiles, canLoadFiles }: Settlement, keep: S
   if (gives === 'files')
     return [ignoring, ...(canLoadFiles ? ['Replicas whose files have nothing more do the same.'] : [])];
   return [
+    comparison(keys),
     'The server moves its data to kvraft/replaced, and joins the other cluster. No client will see the writes that only this server has.',
     ...(files === '' ? [] : [ignoring]),
   ];

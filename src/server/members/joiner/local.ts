@@ -22,12 +22,16 @@ export interface Writes {
   readonly writeCount: number;
   /** No later entry has made one. */
   readonly changedIndex: number;
+  readonly keyCount?: number;
 }
 
 /** For a state machine in which any entry can be a write. */
 const ANY_WRITES: Writes = { writeCount: Infinity, changedIndex: Infinity };
 
-export function localOf(parts: LocalParts, { writeCount, changedIndex }: Writes = ANY_WRITES): Local {
+export function localOf(
+  parts: LocalParts,
+  { writeCount, changedIndex, keyCount }: Writes = ANY_WRITES,
+): Local {
   const { replica, identity, verdicts, addressBook, transport } = parts;
   const { node, acknowledged } = replica.engine;
   const { appliedIndex, lastIndex } = node;
@@ -43,6 +47,7 @@ export function localOf(parts: LocalParts, { writeCount, changedIndex }: Writes 
     ...{ members, appliedIndex, logEnd, acknowledged, hasPendingEntries },
     replaces: replica.formerClusterIds,
     isUnused: writeCount === 0,
+    keys: keyCount,
     hasLeader: replica.leaderServer() !== null,
     isLeader: replica.isLeader,
     lastWrite: changedTerm == null ? logEnd : { term: changedTerm, index: changedIndex },

@@ -31,6 +31,8 @@ export interface Standing {
   readonly isCache?: boolean | undefined;
   /** Those of `replaces` whose data an operator's command has discarded. */
   readonly discards?: readonly string[] | undefined;
+  /** The number of its keys. It is shown to an operator, and proves nothing. */
+  readonly keys?: number | undefined;
   /** While it is waiting: the cluster that it is trying to join. */
   readonly invitedTo?: string | undefined;
 }

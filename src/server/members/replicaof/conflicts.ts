@@ -23,6 +23,18 @@ export function describeConflict(decision: Decision, own: Local, files: string):
   const other = rival === undefined ? 'its primary' : `the server at ${addressText(rival.address)}`;
   const giveWay = (cause: string): Described =>
     settledBy('data', cause, `move this server's data aside and join ${other}`);
+  // Nothing shows which of two unrelated clusters has the data that counts.
+  const eitherWay = (cause: string): Described => ({
+    cause,
+    remedy: `run kvraft settle in the container or directory of the server whose data does not count; it first shows the number of keys on both`,
+    gives: 'data',
+  });
+  if (decision.step === 'stay' && rival !== undefined && own.replaces.includes(rival.clusterId))
+    return {
+      cause: `${other} belongs to the cluster that this one has replaced`,
+      remedy: 'run kvraft settle beside that server',
+      gives: null,
+    };
   if (
     rival?.isUnused === true &&
     rival.isSource &&
@@ -39,7 +51,7 @@ export function describeConflict(decision: Decision, own: Local, files: string):
   }
   if (decision.step === 'stay') {
     const cause = `${other} belongs to another cluster`;
-    if (rival?.isSource === true) return giveWay(cause);
+    if (rival?.isSource === true) return eitherWay(cause);
     return {
       cause: `${cause}, but expects this server to be a member of it`,
       remedy: 'correct its replicaof, or run kvraft settle beside the server whose data does not count',
@@ -59,7 +71,7 @@ export function describeConflict(decision: Decision, own: Local, files: string):
         "this server's cluster has continued from an older copy, which lacks writes that this server has",
       );
     case 'other-cluster':
-      return giveWay(`this server has data of its own, and ${other} belongs to another cluster`);
+      return eitherWay(`this server has data of its own, and ${other} belongs to another cluster`);
     case 'changed-files':
       return settledBy('files', files, 'choose between them and the cluster');
     case 'lost-majority':

@@ -116,6 +116,7 @@ export class LocalMember {
       this.local;
     return {
       at: this.endpoints,
+      keys: this.local.keys,
       ...{ stage, serverId, clusterId, replaces, discards, isUnused, hasLeader, isCache, invitedTo },
       ...this.parts.server.history(),
     };

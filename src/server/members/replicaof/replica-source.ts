@@ -105,7 +105,8 @@ export class ReplicaSource implements Source {
     const canLoadFiles = gives === 'files' && config.primary === null && member.record.stage === 'member';
     const conflict = [gives, member.local.clusterId, rival?.clusterId].join();
     const changedFiles = this.#files.difference === '' ? [] : files.changed;
-    const settlement = { conflict, cause, remedy, gives, canLoadFiles, changedFiles };
+    const keys = { own: member.local.keys, other: this.#keysOf(rival) };
+    const settlement = { conflict, cause, remedy, gives, canLoadFiles, changedFiles, keys };
     if (confirmed === undefined) return settlement;
     if (confirmed !== conflict || gives === null || (loadsFiles === true && !canLoadFiles))
       throw invalid('the situation of the server has changed: repeat the command');
@@ -123,6 +124,14 @@ export class ReplicaSource implements Source {
     }
     this.#joiner.check();
     return settlement;
+  }
+
+  /** Only an answer at the Redis port has the number. */
+  #keysOf(rival: Answer | undefined): number | undefined {
+    const { local } = this.member;
+    const isRival = (each: Answer): boolean =>
+      each.clusterId === rival?.clusterId && each.serverId === rival.serverId && each.keys !== undefined;
+    return this.#joiner.answers(local).find(({ answer }) => isRival(answer))?.answer.keys;
   }
 
   local(): Local | null {

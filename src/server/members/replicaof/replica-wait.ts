@@ -45,5 +45,5 @@ export function delayMs(own: Local, wait: ReplicaWait, uptimeMs: number, applica
 /** Why a server cannot found its cluster yet, or an empty string. */
 export const missingReplicas = (own: Local, { replicas }: ReplicaWait, applicants: number): string =>
   own.stage === 'alone' && applicants < replicas
-    ? `waits for the ${counted(replicas, 'replica')} of ${REPLICAS_VARIABLE}, which may have its data, and has found ${applicants}: start them all, see whether kvraft status on one of them names a command, or lower that number`
+    ? `waits for the ${counted(replicas, 'replica')} of ${REPLICAS_VARIABLE}, which may have its data, and has found ${applicants}: start them all, see whether kvraft status on one of them names a command, or lower that number if the missing ones have no data`
     : '';

@@ -38,6 +38,8 @@ export interface Settlement {
   readonly gives: 'data' | 'files' | 'invitation' | null;
   readonly canLoadFiles: boolean;
   readonly changedFiles: readonly string[];
+  /** The number of keys on this server, and on the one that it would join, if they are known. */
+  readonly keys: { readonly own?: number | undefined; readonly other?: number | undefined };
 }
 
 /** The getters can change at any time. */
