@@ -21,7 +21,11 @@ export async function recover(recovery: Recovery, target: Target, options: Backu
   else if (target.fatalRequest !== undefined) throw cannotFinish(id, target.fatalRequest);
   else if (isAlone(survivor)) {
     reporter.info(`Server ${id} needs no recovery: it depends on no other server.`);
-    return reporter.info(nextSteps(recovery, target));
+    return reporter.info(
+      survivor.version === 0
+        ? 'It has never had a key. If it has lost its data, recover a server that still has it.'
+        : nextSteps(recovery, target),
+    );
   } else await approve(recovery, target, options);
   if (recovery.isDryRun) return;
   const { recovered, attempt } = await target.attempt('keep');

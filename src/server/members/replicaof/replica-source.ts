@@ -319,6 +319,8 @@ export class ReplicaSource implements Source {
     const { clusterId, discards = [] } = member.record;
     if (own.clusterId !== '' && (own.clusterId !== clusterId || discards.includes(clusterId)))
       member.remember({ clusterId: own.clusterId, replaces: own.replaces, discards: own.discards });
+    // It has followed another server only to join.
+    if (member.primary === null && member.record.met !== undefined) member.remember({ met: undefined });
     if (own.isLeader && this.isRefusing) this.#handOver(own);
     if (own.hasLeader !== true || this.#isEnlisting) return;
     // An attempt can take seconds, which must not delay a claim. The next tick repeats one that has failed.
