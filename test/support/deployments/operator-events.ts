@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { COMMAND_MS_MAX, succeeded } from '../docker.ts';
 import { until } from '../processes.ts';
 import type { Deployment } from './deployment.ts';
-import type { Service } from './shapes.ts';
+import { IMAGE, type Service } from './shapes.ts';
 
 type Three = [Service, Service, Service];
 
@@ -88,6 +88,10 @@ export const operatorEvents: Record<string, (deployment: Deployment) => Promise<
     const [primary] = serversOf(deployment);
     const redis = apart(primary, primary.name);
     await deployment.remove(primary);
+    // Redis does not start without it, because the other servers have continued.
+    const command = ['kvraft', 'redis-server', '--write-back'];
+    const writeBack = await deployment.docker.run(`--volume=${primary.name}:/data`, IMAGE, ...command);
+    succeeded(await writeBack.main.ended(COMMAND_MS_MAX));
     deployment.system = 'original';
     await deployment.start(redis);
     deployment.system = 'kvraft';
