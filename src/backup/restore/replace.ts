@@ -101,9 +101,12 @@ export function clearCluster(
     const status = (await restoreStatusOf(client, signal)) as RestoreStatus;
     const replacement = await replacementOf(restoring, status, rules);
     if (replacement !== null) await rules.confirm(replacement, restoring);
+    if (replacement?.keepIn != null) {
+      await copyAndClear(restoring, replacement.keepIn, status, note, rules);
+      return status;
+    }
     const step = stepsAfter(client, status);
-    if (replacement?.keepIn != null) await copyAndClear(restoring, replacement.keepIn, status, note, rules);
-    else if (status.stage === 'partial') {
+    if (status.stage === 'partial') {
       const { kept } = noteIn(status) ?? {};
       if (kept !== undefined) rules.onKept(kept);
       if (status.backup !== backup.head.id) await step('clear', { ...note, kept }, signal);

@@ -112,11 +112,11 @@ export class LocalMember {
   }
 
   get introduction(): Introduction {
-    const { stage, serverId, clusterId, replaces, discards, isUnused, hasLeader, isCache, invitedTo } =
+    const { stage, serverId, clusterId, replaces, discards, isUnused, hasLeader, isCache, invitedTo, keys } =
       this.local;
     return {
       at: this.endpoints,
-      keys: this.local.keys,
+      keys,
       ...{ stage, serverId, clusterId, replaces, discards, isUnused, hasLeader, isCache, invitedTo },
       ...this.parts.server.history(),
     };
