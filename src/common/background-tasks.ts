@@ -107,7 +107,7 @@ export const TASKS = {
   ],
   conflict: [
     LASTING_ERROR,
-    'cannot tell whose data counts',
+    'cannot determine whose data counts',
     'run the command that the message names (docs/redis-replicas.md#whose-data-counts)',
   ],
   replicaof: [

@@ -70,7 +70,7 @@ type Row = [
 // prettier-ignore
 const ROWS: Record<string, Row[]> = {
   'a server without data': [
-    ['has found nobody', WAITING, [], 'wait'],
+    ['has found no server', WAITING, [], 'wait'],
     ['has found its source', WAITING, [source()], 'join'],
     ['has found another cluster', WAITING, [stranger()], 'wait'],
     ['has a source that is empty too', WAITING, [source(WAITING)], 'wait'],
@@ -82,7 +82,7 @@ const ROWS: Record<string, Row[]> = {
   ],
   'a server that has never held a key': [
     ['is invited', { ...ALONE, isUnused: true }, [source()], 'rebuild unused'],
-    ['is only visited', { ...ALONE, isUnused: true }, [stranger({ isVisitor: true })], 'stay beside a rival'],
+    ['is only visited', { ...ALONE, isUnused: true }, [stranger({ isCaller: true })], 'stay beside a rival'],
     ['has a write in its log', { ...ALONE, isUnused: true, hasPendingEntries: true }, [source()], 'stay beside a rival'],
     ['has got a replicaof', { ...ALONE, isUnused: true }, [], 'rebuild unused', { ...ALL, followsOnly: true }],
     ['has a source that is invited elsewhere', { isUnused: true }, [source({ ...WAITING, invitedTo: 'third' })], 'rebuild unused'],

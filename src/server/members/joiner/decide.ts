@@ -195,7 +195,7 @@ function outranks({ logEnd: own, serverId }: Local, { logEnd, serverId: otherId 
   return (own.term - logEnd.term || own.index - logEnd.index || otherId - serverId) >= 0;
 }
 
-/** A cluster with a quorum keeps serving, whoever else claims its addresses. */
+/** A cluster with a quorum keeps serving, even if another server claims its addresses. */
 function besideStrangers(own: Local, strangers: readonly Answer[], { followsOnly }: Permissions): Decision {
   // Two recoveries of one cluster can know of each other only through a third server.
   const isSibling = ({ clusterId, replaces }: Answer): boolean =>
@@ -206,7 +206,7 @@ function besideStrangers(own: Local, strangers: readonly Answer[], { followsOnly
       hasCluster(each) &&
       (each.isSource
         ? !each.isUnused || each.expected === undefined
-        : (each.isVisitor === true || isSibling(each)) && !each.isUnused),
+        : (each.isCaller === true || isSibling(each)) && !each.isUnused),
   );
   const source = rivals.find(({ isSource }) => isSource);
   const isStranded = own.hasLeader !== true && source !== undefined;

@@ -61,7 +61,7 @@ export function localOf(
   };
 }
 
-/** The history by which other servers can tell whether this one has their writes. A quarantined state proves nothing. */
+/** The history by which other servers can determine whether this one has their writes. A quarantined state proves nothing. */
 export function historyOf({ engine, damage }: RaftReplica<unknown>): Pick<Standing, 'timeline' | 'logEnd'> {
   const { lastTerm: term, lastIndex: index } = engine.node;
   return { timeline: damage.isQuarantined ? undefined : engine.timeline, logEnd: { term, index } };

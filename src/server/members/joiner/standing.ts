@@ -57,7 +57,7 @@ export interface Answer extends Standing {
   /** The member of this server's cluster that was last found at the address. */
   readonly expected?: number | undefined;
   /** True if that server has contacted this one. */
-  readonly isVisitor?: boolean;
+  readonly isCaller?: boolean;
   /** Present if the answer is from the peer port. */
   readonly roster?: Roster;
 }

@@ -9,7 +9,7 @@ import type { LocalMember } from './local-member.ts';
 import type { Description, Exchanges, Introduction, Invitation, Request } from './messages.ts';
 
 /** Bounds what administrators can make a server remember. A cluster has fewer members. */
-const VISITORS_MAX = 64;
+const CALLERS_MAX = 64;
 
 export interface AnswerParts {
   readonly member: LocalMember;
@@ -66,18 +66,18 @@ export class Answers {
     const { member, joiner, contacts } = this.#parts;
     const { config, volume, isOpen } = member.parts;
     const { introduction, addresses } = member;
-    const visitors = joiner
+    const callers = joiner
       .answers(introduction)
-      .flatMap(({ answer: { address: _address, isSource: _isSource, isVisitor, at, ...standing }, ageMs }) =>
-        isVisitor === true && at !== undefined && ageMs <= FRESH_MS
+      .flatMap(({ answer: { address: _address, isSource: _isSource, isCaller, at, ...standing }, ageMs }) =>
+        isCaller === true && at !== undefined && ageMs <= FRESH_MS
           ? { standing: { at, ...standing }, ageMs }
           : [],
       );
     const description = {
       standing: { ageMs: introduction.isUnused ? 0 : null, ...introduction },
-      ...{ addresses, visitors, settings: config.settings, loaded: volume.loaded, isOpen: isOpen() },
+      ...{ addresses, callers, settings: config.settings, loaded: volume.loaded, isOpen: isOpen() },
     };
-    if (from !== undefined && visitors.length < VISITORS_MAX) contacts.hear(from, 0, 'visitor');
+    if (from !== undefined && callers.length < CALLERS_MAX) contacts.hear(from, 0, 'caller');
     joiner.check();
     return description;
   }
@@ -95,7 +95,7 @@ export class Answers {
     logger.succeeded('replica-files', { step: host });
     const lastMs = clock.monotonicMs();
     const { firstMs = lastMs } = this.#applicants.get(address) ?? {};
-    if (this.#applicants.size < VISITORS_MAX) this.#applicants.set(address, { firstMs, lastMs });
+    if (this.#applicants.size < CALLERS_MAX) this.#applicants.set(address, { firstMs, lastMs });
     joiner.check();
     if (member.isOver || !hasCluster(member.local)) throw invalid('it has not joined a cluster itself');
     // The new replica would serve what this server does not.

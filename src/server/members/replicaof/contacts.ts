@@ -81,7 +81,7 @@ export class Contacts {
   }
 
   /** Takes note of a server that has contacted this one, or its primary. */
-  hear(standing: Introduction, ageMs: number, how: 'visitor' | 'relayed'): void {
+  hear(standing: Introduction, ageMs: number, how: 'caller' | 'relayed'): void {
     const { at, serverId: id, clusterId, stage } = standing;
     const address = { host: at.host, port: at.logPort };
     const own = this.#member.local;
@@ -89,7 +89,7 @@ export class Contacts {
       return;
     this.#joiner.hear(
       `${how} ${keyOf(address)}`,
-      { address, isSource: false, isVisitor: how === 'visitor', ...standing },
+      { address, isSource: false, isCaller: how === 'caller', ...standing },
       ageMs,
     );
     if (clusterId === own.clusterId && stage === 'member' && !own.connected.includes(id))
@@ -147,11 +147,11 @@ export class Contacts {
   async #act(target: Target, other: Description, contact: Contact): Promise<void> {
     const member = this.#member;
     const { host, port, expected, isPrimary } = target;
-    const { standing, visitors = [] } = other;
+    const { standing, callers = [] } = other;
     const own = member.local;
     this.#joiner.hear(keyOf(target), { address: { host, port }, isSource: isPrimary, expected, ...standing });
     if (isPrimary) this.primary = other;
-    for (const each of visitors) this.hear(each.standing, each.ageMs, 'relayed');
+    for (const each of callers) this.hear(each.standing, each.ageMs, 'relayed');
     if (standing.clusterId === own.clusterId) this.#stay(target, other);
     this.#joiner.check();
     const hasData = own.stage !== 'alone' && !(own.isUnused && (own.hasLeader === true || isEmpty(own)));

@@ -27,7 +27,7 @@ export interface Description extends Pick<Invitation, 'addresses' | 'loaded'> {
   /** Whether clients need no password. */
   readonly isOpen: boolean;
   /** The servers that have lately introduced themselves to this one, and may have no other way to find each other. Since release 7. */
-  readonly visitors?: readonly { readonly standing: Introduction; readonly ageMs: number }[];
+  readonly callers?: readonly { readonly standing: Introduction; readonly ageMs: number }[];
 }
 
 export interface Exchanges {
