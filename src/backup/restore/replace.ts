@@ -8,6 +8,7 @@ import {
   type RestoreStatus,
 } from '../../api/restore-status.ts';
 import { parseReply } from '../../api/rpc/rpc-replies.ts';
+import { compactTime } from '../../base/compact-time.ts';
 import { poll } from '../../base/retry.ts';
 import type { Client } from '../../client/index.ts';
 import { hasCode, invalid, KvraftError, messageOf } from '../../common/errors.ts';
@@ -194,7 +195,7 @@ async function copyTarget(
   const storage = await openStorage(isUrl(directory) ? directory : resolve(directory), signal);
   const encrypt = await loadRecipients({ recipient: await recipientsOf(rules.identity) });
   const start = `replaced-${clusterId.slice(0, 8)}-`;
-  const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '');
+  const time = compactTime(new Date());
   const name = `${start}${time}-${randomBytes(3).toString('hex')}.kvb${encrypt === null ? '' : '.age'}`;
   return {
     canRestart: false,
