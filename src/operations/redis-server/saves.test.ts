@@ -38,6 +38,7 @@ async function stage(t: TestContext, ...flags: string[]) {
   const state = {
     nowMs: 0,
     version: 0,
+    expiries: 0,
     freeBytes: Infinity,
     openingMs: 0,
     openDumps: 0,
@@ -62,6 +63,7 @@ async function stage(t: TestContext, ...flags: string[]) {
     disk: () => ({ freeBytes: state.freeBytes, reserveBytes: 10, stateBytes: 0 }),
     catchUp: () => Promise.resolve(state.hasQuorum),
     traffic: () => 0,
+    writes: () => state.version - state.expiries,
     drainClients: () => Promise.resolve(),
     admitClients: ignore,
     finishCheckpoint: () => Promise.resolve(),
@@ -190,13 +192,16 @@ const STOPS: readonly (readonly [server: string, steps: string, canRedisStart: b
   ['single server', 'nosave', false],
   ['single server', 'fill-disk stop', false],
   ['single server', 'write-back write nosave', false],
-  ['member', 'stop', true],
+  ['member', 'stop', false],
   ['member', 'save nosave', false],
   ['member', 'save alone stop', false],
   ['member', 'write-back alone stop', true],
+  ['member', 'write-back expire stop expire', true],
+  ['member', 'write-back write stop', false],
   ['member', 'write-back write alone stop', false],
   ['replica', 'nosave', false],
-  ['replica', 'write-back write alone nosave', true],
+  ['replica', 'write-back expire alone nosave', true],
+  ['replica', 'write-back write alone nosave', false],
 ];
 
 for (const [server, steps, canRedisStart] of STOPS)
@@ -205,7 +210,7 @@ for (const [server, steps, canRedisStart] of STOPS)
     if (server !== 'single server') volume.updateMember({ stage: 'member' });
     const actions: Record<string, () => unknown> = {
       write: () => state.version++,
-      expire: () => state.version++,
+      expire: () => (state.version++, state.expiries++),
       alone: () => (state.hasQuorum = false),
       'fill-disk': () => (state.freeBytes = 0),
       save: () => saves.save('save'),

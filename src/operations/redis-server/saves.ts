@@ -107,9 +107,9 @@ export class Saves implements Snapshots {
   #load: LoadProgress | undefined;
   /** The time of the next attempt to guard the files. */
   #guardAtMs = 0;
-  /** The version of the store at the last write-back of this run, or null. */
-  #writtenBackVersion: number | null = null;
-  /** True if the files had every acknowledged write once the stop had disconnected the clients. */
+  /** The host's count of writes at the last write-back of this run, or null. */
+  #writesAtWriteBack: number | null = null;
+  /** True if the files had every write of this server once the stop had disconnected the clients. */
   #isComplete = false;
 
   constructor(parts: SavesParts) {
@@ -191,18 +191,19 @@ export class Saves implements Snapshots {
 
   #canRedisStart(): boolean {
     const { volume, translation, server } = this.#parts;
-    const { files, replication } = translation;
+    const { files } = translation;
     if (this.isLoading || volume.isMoved) return false;
-    // As a replica, Redis gets the later writes from its primary.
-    if (this.#writtenBackVersion !== null && replication.primary !== null) return true;
-    // Only a server without other members knows that it has missed nothing.
-    const savedVersion = volume.member.stage === 'alone' ? volume.record.version : this.#writtenBackVersion;
     // With `appendonly yes`, Redis ignores a snapshot.
     const isRead = (name: string): boolean => files.isAppendOnly !== (name === files.snapshot);
-    const hasFiles = server.version === 0 || entriesIn(volume.directory, files).some(isRead);
-    // The other members can have acknowledged writes since the last save.
-    const isComplete = this.#isComplete && (!this.#isMember || volume.record.version === server.version);
-    return hasFiles && (isComplete || savedVersion === server.version);
+    if (server.version !== 0 && !entriesIn(volume.directory, files).some(isRead)) return false;
+    // The other members can acknowledge writes after this one has stopped. Only a write-back shows that the operator has ended those.
+    if (volume.member.stage !== 'alone') return this.#isWrittenBack;
+    return this.#isComplete || volume.record.version === server.version;
+  }
+
+  /** Whether this run has had a write-back, and no client has written since. */
+  get #isWrittenBack(): boolean {
+    return this.#writesAtWriteBack === this.#host.writes();
   }
 
   get isBusy(): boolean {
@@ -309,19 +310,17 @@ export class Saves implements Snapshots {
     if (this.isLoading || mode === 'nosave' || (mode === 'default' && this.#appliedRules.length === 0))
       return true;
     // When all containers stop, the others are usually gone before the primary.
-    const isConfirmed = await this.#catchUp();
-    if (!isConfirmed && this.#writtenBackVersion !== this.#parts.server.version) logger.warn({}, UNCONFIRMED);
+    if (!(await this.#catchUp()) && !this.#isWrittenBack) logger.warn({}, UNCONFIRMED);
     const exists = entriesIn(volume.directory, translation.files).includes(translation.files.snapshot);
     // Beside an append-only file, Redis's own snapshot can be of any age.
     const isOld = !exists || (this.#isAppendOnly && this.#rules.length > 0 && !volume.record.isWriteBack);
-    const isSaved =
+    this.#isComplete =
       (mode === 'default' && this.#changes === 0 && !isOld) ||
       (await this.#request(mode === 'save' ? 'save' : 'stop', { isLast: true }).then(
         () => true,
         () => false,
       ));
-    this.#isComplete = isSaved && isConfirmed;
-    return isSaved;
+    return this.#isComplete;
   }
 
   /** Whether a dump depends on other servers, which can be gone for good. */
@@ -382,6 +381,7 @@ export class Saves implements Snapshots {
       if (['waiting', 'joining'].includes(volume.member.stage))
         throw new KvraftError('INVALID_CONFIG', 'this server does not have the data of its cluster yet');
       if (!run.isLast && !(await this.#catchUp())) throw new KvraftError('INVALID_CONFIG', NO_QUORUM);
+      const writes = this.#host.writes();
       const { version, summary, warnings } = await saveFiles(volume, {
         host: this.#host,
         openDump: async (format) => {
@@ -401,7 +401,7 @@ export class Saves implements Snapshots {
         originVersion: request?.originVersion,
       });
       this.guard();
-      if (request !== undefined) this.#writtenBackVersion = version;
+      if (request !== undefined) this.#writesAtWriteBack = writes;
       this.#savedVersion = version;
       this.#savedMs = clock.monotonicMs();
       // A script that waits for its BGSAVE must not take an earlier save for it.

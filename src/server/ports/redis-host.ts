@@ -29,6 +29,8 @@ export interface RedisHost {
   disk(): DiskFacts;
   /** A number that changes whenever a Redis client sends something. */
   traffic(): number;
+  /** A number that changes whenever this server applies a client's write, but not when a key expires. */
+  writes(): number;
   /** Answers the commands that have arrived, closes all Redis connections but this one, and refuses new ones until `admitClients`. */
   drainClients(exceptId?: number): Promise<void>;
   admitClients(): void;
@@ -40,10 +42,11 @@ interface HostParts {
   readonly service: Service;
   readonly store: Store;
   readonly replica: { readonly reserve: { readonly reserveBytes: number } };
+  readonly machine: { readonly clientWriteCount: number };
   readonly clock: Clock;
 }
 
-export const redisHost = ({ service, store, replica, clock }: HostParts): RedisHost => ({
+export const redisHost = ({ service, store, replica, machine, clock }: HostParts): RedisHost => ({
   openDump: (format, isStale) =>
     new Promise((resolve, reject) => {
       const done = (dump: StateDump | KvraftError): void =>
@@ -60,6 +63,7 @@ export const redisHost = ({ service, store, replica, clock }: HostParts): RedisH
     stateBytes: store.bytesOnDisk,
   }),
   traffic: () => service.redis.statistics.totals.reads,
+  writes: () => machine.clientWriteCount,
   drainClients: (exceptId) =>
     new Promise((resolve) => service.redis.clients.drain(exceptId, clock, stoppingMsMax, resolve)),
   admitClients: () => void (service.redis.clients.isDraining = false),

@@ -65,6 +65,8 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly #parts: Parts;
   /** The timestamp of the last entry applied since `load`. */
   #stampMs = 0;
+  /** The number of changes that time has caused, and no client. */
+  #timedChanges = 0;
   #release = 1;
 
   /** Called synchronously by `apply` or `load` when `version` has changed. */
@@ -175,6 +177,11 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** The version of the last change of a key, plus the number of changes of function libraries. */
   get writeCount(): number {
     return this.version + this.#parts.redis.libraries.changeCount;
+  }
+
+  /** Like `writeCount`, but the expiries and evictions that this process applies do not increase it. */
+  get clientWriteCount(): number {
+    return this.writeCount - this.#timedChanges;
   }
 
   /** Sets or removes the only observer. */
@@ -625,7 +632,7 @@ export class KvStateMachine implements StateMachine<Reply> {
         if (this.#mayUse(command)) this.#parts.sessions.end(command.session);
         return { status: 'ended' };
       case 'expire':
-        return this.#parts.maintenance.run(command, stampMs);
+        return this.#countAsTimed(() => this.#parts.maintenance.run(command, stampMs));
       case 'resume':
         this.#parts.leases.resume(command, stampMs);
         this.#parts.sessions.resume(stampMs);
@@ -637,10 +644,17 @@ export class KvStateMachine implements StateMachine<Reply> {
         this.#parts.access.noteUse(command.tokens, stampMs);
         return { status: 'noted' };
       case 'clock':
-        return this.#setClock(command, stampMs);
+        return this.#countAsTimed(() => this.#setClock(command, stampMs));
       default:
         return this.#manage(command, stampMs);
     }
+  }
+
+  #countAsTimed(execute: () => Reply): Reply {
+    const { version } = this;
+    const reply = execute();
+    this.#timedChanges += this.version - version;
+    return reply;
   }
 
   #setClock(reading: ClockReading, stampMs: number): Reply {
