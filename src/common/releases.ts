@@ -228,6 +228,8 @@ const FEATURES = {
   comparedHistories: 7,
   /** A restore can replace the data of a cluster, and its end counts as a change of every key. */
   replacingRestores: 7,
+  /** A server with `replicaof` keeps Redis from starting on its files. Release 6 would not remove that guard after a downgrade. */
+  guardedReplicas: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -7,6 +7,7 @@ import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Clock } from '../../base/clock.ts';
 import { FailureLog } from '../../common/failure-log.ts';
+import { RELEASE } from '../../common/releases.ts';
 import type { RedisHost } from '../../server/ports/redis-host.ts';
 import type { StateDump } from '../../state/backup/dump.ts';
 import { SECRET_FILE } from '../config/new-config.ts';
@@ -20,7 +21,7 @@ import { Volume } from './volume.ts';
 const ignore = (): void => undefined;
 
 /** A loaded volume, and a server whose dump is the text of its version. Time passes only in `pass`, `onChunk` and `openingMs`. */
-async function stage(t: TestContext, ...flags: string[]) {
+async function stageAt(t: TestContext, release: number, flags: readonly string[]) {
   const parent = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   t.after(() => rmSync(parent, { recursive: true }));
   const directory = join(parent, 'data');
@@ -39,6 +40,7 @@ async function stage(t: TestContext, ...flags: string[]) {
     nowMs: 0,
     version: 0,
     expiries: 0,
+    release,
     freeBytes: Infinity,
     openingMs: 0,
     openDumps: 0,
@@ -90,6 +92,8 @@ async function stage(t: TestContext, ...flags: string[]) {
       planLoad(new Volume(directory), translate([...flags, ...more], directory, false), logger),
   };
 }
+
+const stage = (t: TestContext, ...flags: string[]) => stageAt(t, RELEASE, flags);
 
 test("a rule needs its time and its changes, leaves a break after a long save, and keeps Redis's file", async (t) => {
   const { state, saves, pass, replaced } = await stage(t, '--save', '10 2');
@@ -233,6 +237,15 @@ test('Redis cannot start without the append-only file that its configuration exp
   await saves.leave('default');
   saves.stopped();
   assert.deepEqual([rest.read('dump.rdb'), rest.isGuarded()], ['version 1', true]);
+});
+
+test('a replica gets its guard when the upgrade is finished', async (t) => {
+  const { state, pass, ...rest } = await stageAt(t, 6, REPLICA);
+  await pass(500);
+  assert.ok(!rest.isGuarded());
+  state.release = RELEASE;
+  await pass(500);
+  assert.ok(rest.isGuarded());
 });
 
 test('a guard that cannot be written is a problem, until a retry succeeds', async (t) => {

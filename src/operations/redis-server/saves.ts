@@ -5,6 +5,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { oneAtATime } from '../../base/one-at-a-time.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
+import { supports } from '../../common/releases.ts';
 import type { RedisHost } from '../../server/ports/redis-host.ts';
 import type { Fields } from '../../server/protocols/redis/cluster-view.ts';
 import type {
@@ -57,7 +58,7 @@ interface Run {
 interface SavesParts {
   readonly volume: Volume;
   readonly translation: Translation;
-  readonly server: Pick<RunningServer, 'version' | 'redisHost'>;
+  readonly server: Pick<RunningServer, 'version' | 'release' | 'redisHost'>;
   readonly clock: Clock;
   readonly logger: FailureLog;
   /** Present if the server has yet to load the files. It saves nothing until `loaded`. */
@@ -166,9 +167,10 @@ export class Saves implements Snapshots {
 
   /** Keeps Redis from starting on the files, if the server has data and Redis would persist it. A failure stops no writes. */
   guard(): void {
-    const { volume, translation, clock, logger } = this.#parts;
-    const { files, saveRules } = translation;
+    const { volume, translation, server, clock, logger } = this.#parts;
+    const { files, saveRules, replication } = translation;
     if (this.isLoading || !['alone', 'member'].includes(volume.member.stage)) return;
+    if (replication.primary !== null && !supports(server.release, 'guardedReplicas')) return;
     try {
       if (saveRules.length > 0 || files.isAppendOnly) placeGuard(volume, files);
       this.#guardAtMs = Infinity;
