@@ -110,10 +110,11 @@ export const TASKS = {
     'cannot determine whose data counts',
     'run the command that the message names (docs/redis-replicas.md#whose-data-counts)',
   ],
-  replicaof: [
+  replicaof: [LASTING, 'cannot form or join its cluster', 'remove the cause; it tries again by itself'],
+  'replica-wait': [
     LASTING,
-    'cannot form its cluster of `replicaof`',
-    'remove the cause; it tries again by itself',
+    'serves no data until its replicas connect',
+    'start its replicas, and run `kvraft status` beside any that does not join; if it has none, restart it with KVRAFT_REPLICAS=0',
   ],
   'replica-refused': [
     { ...LASTING, quietMs: 15_000 },

@@ -45,11 +45,12 @@ export function openServer(onSocket: (socket: Socket) => void): Server {
 export const faultText = (error: Error | null): string =>
   error === null ? 'connection closed by the peer' : messageOf(error);
 
+export const CLOSED_AT_HELLO =
+  'connection closed without a response: the server is still starting, or only one end uses TLS (compare tls and tls.mode)';
+
 /** Describes why a connection closed before its hello was answered. */
 export const unansweredText = (error: Error | null): string =>
-  error === null
-    ? 'connection closed without a response: the server is still starting, or only one end uses TLS (compare tls and tls.mode)'
-    : faultText(error);
+  error === null ? CLOSED_AT_HELLO : faultText(error);
 
 /** Whether every address of the host refused the connection (`ECONNREFUSED`). */
 export function isRefusedByMachine(error: Error): boolean {

@@ -171,8 +171,11 @@ export class ReplicaSource implements Source {
     const missing = missingReplicas(own, config.wait, this.answers.applicants);
     const reason =
       own.stage === 'waiting' ? conflict || this.#whyWaiting : missing && `this server ${missing}`;
-    if (reason === '' || decision.step === 'refuse') logger.succeeded('replicaof');
-    else logger.failed('replicaof', reason);
+    const isWaiting = reason !== '' && decision.step !== 'refuse';
+    if (isWaiting && missing === '') logger.failed('replicaof', reason);
+    else logger.succeeded('replicaof');
+    if (isWaiting && missing !== '') logger.failed('replica-wait', reason);
+    else logger.succeeded('replica-wait');
     this.#refusal = this.#refusalFor(own, decision.step === 'refuse' ? conflict : reason).replace(
       /\s+/g,
       ' ',
@@ -186,11 +189,11 @@ export class ReplicaSource implements Source {
     const uptimeMs = clock.monotonicMs() - this.#startedMs;
     this.isDelaying = delayMs(own, config.wait, uptimeMs, this.answers.applicants) > 0;
     if (!this.isDelaying) {
-      logger.succeeded('replicaof', { step: 'wait' });
+      logger.succeeded('replica-wait', { step: 'delay' });
       this.onChange();
     } else if (own.stage === 'alone' && msMax > msMin) {
       const message = `this server has no data, and has settings for replication, so data commands wait up to ${msMax / 1_000} s for a replica: set ${REPLICAS_VARIABLE} to the number of its replicas`;
-      logger.failed('replicaof', message, { step: 'wait' });
+      logger.failed('replica-wait', message, { step: 'delay' });
     }
   }
 
@@ -265,9 +268,12 @@ export class ReplicaSource implements Source {
     const { primary } = this.contacts;
     if (this.#decision.step === 'join' && this.#obstacle !== '') return this.#obstacle;
     if (target === null || this.#decision.step === 'join') return '';
-    const noCluster =
-      'it has not joined a cluster itself: if this lasts, check that one server has no replicaof';
-    return `cannot join ${addressText(target)}: ${typeof primary === 'string' ? primary : noCluster}`;
+    const start = `cannot join ${addressText(target)}`;
+    if (typeof primary === 'string') return `${start}: ${primary}`;
+    const remedy = primary.settings.isPrimary
+      ? 'run kvraft status there'
+      : 'check that one server has no replicaof';
+    return `${start}: it has not joined a cluster itself: if this lasts, ${remedy}`;
   }
 
   get #whyClosed(): string {

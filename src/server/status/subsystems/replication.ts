@@ -1,4 +1,6 @@
 /** Leadership, and the servers and monitors that are down or do not follow the leader. */
+import type { Task } from '../../../common/background-tasks.ts';
+import { CLOSED_AT_HELLO } from '../../../replication/net/tcp-sockets.ts';
 import { serverOf, type MemberId } from '../../../replication/raft/types.ts';
 import { REMOVE_AFTER_MS } from '../../../replication/replica/members/vote-policy.ts';
 import { halfRestored } from '../../../state/backup/restore.ts';
@@ -18,6 +20,7 @@ import { isRestoring } from './backup.ts';
 import { isOutsider, type ConfigurationFields } from './configuration.ts';
 import { diskStep, hasStalledDisk, type HealthFields } from './health.ts';
 import { hasLostData, type IntegrityFields } from './integrity.ts';
+import type { TaskFields } from './tasks.ts';
 import { hasExpiredCertificate } from './tls.ts';
 
 export const SEEKING = 'to join the cluster of its primary';
@@ -91,7 +94,12 @@ export function lagsOf(node: FollowedLog): ReadonlyMap<number, number> {
   );
 }
 
-type Status = ReplicationFields & ConfigurationFields & HealthFields & IntegrityFields & SecureFields;
+type Status = ReplicationFields &
+  ConfigurationFields &
+  HealthFields &
+  IntegrityFields &
+  SecureFields &
+  TaskFields;
 
 const hasLeader = ({ leader, servers }: Facts<Status>): boolean =>
   leader !== undefined || unlistedLeader(servers) !== null || unreachableLeader(servers) !== null;
@@ -108,13 +116,17 @@ function evidenceOfRunning(server: number, { servers, leader }: Facts<Status>): 
 const lacksQuorum = ({ engine, servers, newest }: Facts<Status>): boolean =>
   engine === 'raft' && votersNow(servers).length < majorityOf(newest?.voters.length ?? 0);
 
+/** The Redis port of a `redis-server` closes a peer's connection unless that server is a member of a cluster. */
+const isNoMember = ({ reason }: { readonly reason?: string }, { newest }: Facts<Status>): boolean =>
+  assignsVotes(newest) && reason?.endsWith(CLOSED_AT_HELLO) === true;
+
 const noQuorum: Rule<Status> = (facts) => {
   const { running, servers, engine } = facts;
   // Servers that refuse the caller may well have a quorum.
   if (hasLeader(facts) || servers.some(({ refused }) => refused)) return [];
   if (running.length > 0 && !lacksQuorum(facts)) return [];
   // A row without a reason means that the process is gone. The others may be beyond a partition.
-  const silent = servers.filter((row) => !row.up && row.reason !== undefined);
+  const silent = servers.filter((row) => !row.up && row.reason !== undefined && !isNoMember(row, facts));
   const mayHaveLeader = silent.length >= majorityOf(facts.newest?.voters.length ?? servers.length);
   const check = mayHaveLeader
     ? `check the network to ${listed('server', idsOf(silent))}, where a leader may still be serving; `
@@ -150,16 +162,15 @@ function replacementOf(server: number, { newest, running, command }: Facts<Statu
 const LAG_STEP =
   'stop no other server until it has caught up; if the lag grows, check its disk, and the bandwidth and MTU of its network';
 
+const JOINING_TASKS: ReadonlySet<string> = new Set<Task>(['replicaof', 'conflict']);
+
 const WAITS_FOR_DATA = /^for the leader to send/;
 
 /** The next step for each reason to wait, by the start of its text. */
 const WAITING_STEPS: readonly (readonly [RegExp, string])[] = [
   [/^for servers? \d/, 'start the other servers, and check their Hostname and LogPort'],
   [WAITS_FOR_DATA, 'wait until it has caught up, and stop no other server until then'],
-  [
-    new RegExp(`^${SEEKING}`),
-    'check that the server in replicaof is running and accepts masterauth; if this lasts, read the log of this server',
-  ],
+  [new RegExp(`^${SEEKING}`), "wait until it has received the cluster's data; if this lasts, read its log"],
   [/^to be stopped/, 'stop its process, and update the configuration'],
 ];
 
@@ -210,6 +221,13 @@ export const problems = {
     find: (facts) =>
       facts.servers.flatMap((row) => {
         if (row.up || row.refused || hasExpiredCertificate(row) || isOutsider(row.id, facts)) return [];
+        if (isNoMember(row, facts))
+          return {
+            servers: [row.id],
+            summary: `server ${row.id} is missing: the server at its address is not a member, because it waits to join, runs alone, or is loading Redis's files`,
+            nextStep:
+              "run `kvraft status` in that server's container or directory, which names what it needs",
+          };
         const lagMs = lagOfResponsive(row.id, facts);
         if (lagMs !== undefined)
           return {
@@ -293,6 +311,9 @@ export const problems = {
       if (waiting === '' || isRestoring(server) || hasLostData(server, facts)) return null;
       // `catch-up-blocked` reports this server, and says whether waiting helps.
       if (WAITS_FOR_DATA.test(waiting) && server.integrity?.lacksSpaceToCatchUp === true) return null;
+      // `task-failing` reports why this server does not join, or refuses to serve its data.
+      if (waiting === SEEKING && server.failures?.some(({ task }) => JOINING_TASKS.has(task)) === true)
+        return null;
       // Under the primary-backup engine, the servers repeat what the monitors are waiting for.
       if (facts.monitors.some((row) => row.up && row.waiting === waiting)) return null;
       return {
