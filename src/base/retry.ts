@@ -1,5 +1,6 @@
-/** Waiting, polling and retrying on the real clock, for code that uses promises. Code that the simulator runs takes a `Clock`. */
+/** Waiting, polling and retrying, for code that uses promises. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Clock } from './clock.ts';
 import { nodeClock, timerDelay } from './node-clock.ts';
 
 export interface Waiting {
@@ -7,6 +8,8 @@ export interface Waiting {
   readonly signal?: AbortSignal | undefined;
   /** False if a wait must not keep the process alive. */
   readonly ref?: boolean;
+  /** For code that the simulator runs. Only the real clock ends a wait before its time. */
+  readonly clock?: Clock;
 }
 
 export interface Polling extends Waiting {
@@ -32,8 +35,10 @@ export interface Attempt {
 type Check<T> = (attempts: number) => T | false | undefined | Promise<T | false | undefined>;
 
 /** Waits once. After 24.8 days, the limit of a timer, it resolves early. */
-export const pause = (delayMs: number, { signal, ref = true }: Waiting = {}): Promise<void> =>
-  sleep(timerDelay(Math.max(0, delayMs)), undefined, { signal, ref });
+export const pause = (delayMs: number, { signal, ref = true, clock = nodeClock }: Waiting = {}): Promise<void> =>
+  clock === nodeClock
+    ? sleep(timerDelay(Math.max(0, delayMs)), undefined, { signal, ref })
+    : new Promise<void>((resolve) => clock.setTimer(delayMs, resolve)).then(() => signal?.throwIfAborted());
 
 const delayAfter = (attempts: number, { delayMs }: Polling): number =>
   typeof delayMs === 'number' ? delayMs : delayMs(attempts);
@@ -51,11 +56,12 @@ export async function poll<T>(
   check: Check<T>,
   options: Polling & { readonly timeoutMs?: number },
 ): Promise<T | undefined> {
-  const endMs = nodeClock.monotonicMs() + (options.timeoutMs ?? Infinity);
+  const { clock = nodeClock } = options;
+  const endMs = clock.monotonicMs() + (options.timeoutMs ?? Infinity);
   for (let attempts = 0; ;) {
     const result = await check(attempts++);
     if (result !== false && result !== undefined) return result;
-    if (nodeClock.monotonicMs() >= endMs) return undefined;
+    if (clock.monotonicMs() >= endMs) return undefined;
     await pause(delayAfter(attempts, options), options);
   }
 }

@@ -13,14 +13,10 @@ import { OPERATOR } from '../config/layout.ts';
 import { spaceAdvice } from './load-space.ts';
 import {
   entriesIn,
-  fileToLoad,
-  fingerprintsOf,
   hashBesideLoad,
-  rdbVersionOf,
   type Fingerprint,
 } from './redis-files.ts';
 import { DigestBuilder, type Digest } from './replicas/content-digest.ts';
-import { positionOf } from './replicas/position.ts';
 import { archiveFiles } from './save-files.ts';
 import type { FileNames } from './settings.ts';
 import { invalid } from './syntax.ts';
@@ -74,6 +70,7 @@ export async function planLoad(
   logger: Logger,
 ): Promise<LoadPlan | null> {
   const { files: names, choices, directory } = translation;
+  const { reader } = volume.machine;
   if (volume.has('loading')) {
     logger.warn({}, 'the last load did not complete');
     volume.discardLoad();
@@ -86,8 +83,8 @@ export async function planLoad(
   if (comparison !== null && keepsData(volume, comparison, translation, logger)) return null;
   const hiding = comparison === null ? [] : hidingSnapshot(volume, comparison, names);
   if (hiding.length > 0) logger.warn({}, `moved ${hiding.join(', ')} to ${archiveFiles(volume, hiding)}`);
-  const file = await fileToLoad(directory, names, choices, logger);
-  const files = fingerprintsOf(directory, names, comparison?.files, hashBesideLoad);
+  const file = await reader.fileToLoad(directory, names, choices, logger);
+  const files = reader.fingerprintsOf(directory, names, comparison?.files, hashBesideLoad);
   // The load reports a failure.
   files.catch(() => undefined);
   if (comparison === null) volume.mark('loading');
@@ -188,13 +185,14 @@ export function loadFailure(
 
 export async function recordLoad(
   { file, ...plan }: LoadPlan,
-  { volume, translation: { files: names } }: LoadParts,
+  { volume, translation: { files: names } }: Pick<LoadParts, 'volume' | 'translation'>,
   version: number,
   digest?: Digest,
 ): Promise<void> {
+  const { reader } = volume.machine;
   const files = await plan.files;
-  const rdbVersion = await rdbVersionOf(volume.directory, files, volume.record.rdbVersion);
-  const loaded = await positionOf(file, volume.directory, names, digest);
+  const rdbVersion = await reader.rdbVersionOf(volume.directory, files, volume.record.rdbVersion);
+  const loaded = await reader.positionOf(file, volume.directory, names, digest);
   volume.recordSync({ files, names, version, rdbVersion, isWriteBack: false, loaded });
   recordDiscard(volume);
   volume.unmark('loading');

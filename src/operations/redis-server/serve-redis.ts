@@ -1,12 +1,12 @@
-/** The process of `redis-server`. Its server starts again whenever it joins a cluster. */
+/** The process of `redis-server`. */
 import { nodeClock } from '../../base/node-clock.ts';
-import { messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import type { ServerIncarnation } from '../../server/runtime/server.ts';
 import { ConfiguredUsers } from './configured-users.ts';
 import { replicaCount } from './replicas/replica-config.ts';
-import { startRun, type Run, type RunParts } from './server-run.ts';
+import { startRuns, type Run } from './member-start.ts';
+import { startRun } from './server-run.ts';
 import { checkEnvironment, redisRunningIn, writePidFile } from './surroundings.ts';
 import type { Translation } from './translate.ts';
 import { Volume } from './volume.ts';
@@ -39,37 +39,17 @@ export async function prepareRedis(translation: Translation) {
     const logger = FailureLog.of(incarnation.logger, nodeClock);
     writePidFile(translation, logger);
     logSurroundings(translation, logger);
-    let isStopping = false;
-    const fail = (error: unknown): void =>
-      onFatal(error instanceof Error ? error : new Error(messageOf(error)));
-    /** Resolves when `run` is a started server again. */
-    let restarted = Promise.resolve();
-    const restart: RunParts['restart'] = (change) => {
-      if (isStopping) return;
-      const again = async (): Promise<void> => {
-        await run.stop();
-        await change();
-        run = await startRun(parts);
-        // A stop does not wait for this, because it can include a load.
-        if (!isStopping) run.open().catch(fail);
-      };
-      restarted = again().catch(fail);
-    };
     let onShutdown = (): void => undefined;
     const shutdown = new Promise<string>((resolve) => (onShutdown = () => resolve('SHUTDOWN')));
-    const parts: RunParts = { volume, translation, configured, logger, onFatal, restart, onShutdown };
-    run = await startRun(parts);
+    const parts = { volume, translation, configured, logger, onFatal, onShutdown };
+    run = await startRuns((restart) => startRun({ ...parts, restart }), onFatal);
     return {
       memory: run.server.memory,
       get heldBytes() {
         return run.server.heldBytes;
       },
       shutdown,
-      async leave(signal: string) {
-        isStopping = true;
-        await restarted;
-        await run.leave(signal);
-      },
+      leave: (signal: string) => run.leave(signal),
       stop: () => run.stop(),
     };
   };

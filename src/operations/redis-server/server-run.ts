@@ -8,12 +8,10 @@ import { isLoopback } from '../../base/loopback.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { poll } from '../../base/retry.ts';
 import type { Client } from '../../client/index.ts';
-import { messageOf } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
 import { isTmpfs } from '../../common/memory-files.ts';
 import { supports } from '../../common/releases.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
-import { prepareVolume } from '../../server/members/replicaof/member-record.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { SaveAtStop } from '../../server/protocols/redis/snapshots.ts';
 import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
@@ -23,14 +21,13 @@ import { launch } from '../serve/launch.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
 import type { ConfiguredUsers } from './configured-users.ts';
 import { applyDatabases, prepareDatabases } from './databases.ts';
-import { load, loadFailure, planLoad, recordLoad, type LoadPlan } from './first-load.ts';
+import { load, loadFailure, recordLoad, type LoadPlan } from './first-load.ts';
 import { LoadProgress } from './load-progress.ts';
+import { startMember, type Launcher, type MemberSetup, type Run } from './member-start.ts';
 import { redisSource } from './own-server.ts';
 import { credentialsOf, networkOf } from './replicas/contact.ts';
-import { memberFiles, NO_CHANGED_FILES } from './replicas/member-files.ts';
 import { isCache, replicaConfigOf } from './replicas/replica-config.ts';
 import { endpointsAt, successorOf } from './replicas/own-address.ts';
-import { ReplicaSet, type ReplicaSetParts } from './replicas/replica-set.ts';
 import { Saves } from './saves.ts';
 import type { Translation } from './translate.ts';
 import { setUsers } from './users.ts';
@@ -133,95 +130,50 @@ function noteQuoting(volume: Volume, quoted: readonly string[], logger: Logger):
   }
 }
 
-/** Call this when the server has stopped. It began to stop at `stoppedAtMs`. */
-function recordStop(
-  volume: Volume,
-  { version }: RunningServer,
-  { stoppedAtMs, isNoSave }: { readonly stoppedAtMs: number; readonly isNoSave: boolean },
-  logger: Logger,
-): void {
-  try {
-    if (!volume.isLoaded) return;
-    const { record } = volume;
-    if (record.version === version) return volume.mark('unchanged');
-    volume.updateRecord({ stoppedAtMs });
-    if (isNoSave) volume.mark('nosave');
-    if (record.isWriteBack)
-      logger.warn(
-        {},
-        'keys have changed since the last write-back or save: before you start Redis, run kvraft redis-server --write-back again',
-      );
-  } catch (error) {
-    logger.warn({}, `cannot record the stop: ${messageOf(error)}`);
-  }
-}
-
 async function asOwner(server: RunningServer, work: (client: Client) => Promise<unknown>): Promise<void> {
   const client = await connectAsOwner(server, OWN_TIMEOUT_MS);
   await work(client).finally(() => client.close());
 }
 
-export interface RunParts extends ServerIncarnation, Pick<ReplicaSetParts, 'restart'> {
-  readonly volume: Volume;
-  readonly translation: Translation;
-  readonly configured: ConfiguredUsers;
-  readonly logger: FailureLog;
+export interface RunParts extends MemberSetup, Pick<ServerIncarnation, 'onFatal'> {
   /** Stops the process. */
   readonly onShutdown: () => void;
 }
 
-export interface Run {
-  readonly server: RunningServer;
-  /** Opens the Redis ports, and loads the data. */
-  open(): Promise<void>;
-  /** Precedes a stop by a signal. */
-  leave(signal: string): Promise<void>;
-  stop(): Promise<void>;
-}
-
-/** Decides what the server does with Redis's files, and starts it. */
-async function startServer(parts: RunParts, ports: PortSettings, whyClosed: (hasUsers: boolean) => string) {
-  const { volume, translation, configured, logger } = parts;
-  volume.discardSave();
-  const hasPrimary = translation.replication.primary !== null;
-  if (hasPrimary && volume.has('loading')) volume.discardLoad();
-  prepareVolume(volume, hasPrimary, logger);
-  const { stage, host: earlier } = volume.member;
+function launcherOf(parts: RunParts, ports: PortSettings, whyClosed: (hasUsers: boolean) => string): Launcher {
+  const { volume, translation, configured, logger, onFatal } = parts;
   const credentials = credentialsOf(translation);
   const interfaces = (): NetworkInterfaceInfo[] =>
     Object.values(networkInterfaces()).flatMap((all) => all ?? []);
-  const host = earlier === undefined ? null : successorOf(earlier, interfaces());
-  const isMember = stage === 'member' || stage === 'joining';
-  const source = await redisSource(volume, {
-    connectionsMax: translation.connectionsMax,
-    requiresTls: ports.port === 0 && ports.tls !== null,
-    whyClosed,
-    announced: isMember ? endpointsAt(host ?? 'localhost', translation) : undefined,
-    replicationTls: credentials.tls,
-  });
-  noteQuoting(volume, configured.quoted, logger);
-  const isPrimary = !hasPrimary && (stage === 'alone' || stage === 'member');
-  const plan = isPrimary ? await planLoad(volume, translation, logger) : null;
-  const hasOwnFiles = plan !== null || (isPrimary && stage === 'alone');
-  const files = hasOwnFiles ? NO_CHANGED_FILES : await memberFiles(volume, translation, logger);
-  if (stage === 'joining') volume.updateRecord({ names: translation.files });
-  volume.unmark('unchanged');
-  volume.unmark('nosave');
-  volume.unmark('not-ready');
-  const server = await launch(source, { logger, onFatal: parts.onFatal });
-  const { config } = source.config;
-  const { file = null, text = '' } = config.secret ?? {};
-  const isReachable = !isLocal(ports) && !(ports.isProtected && configured.wasDefaultOpen);
-  const replicas = new ReplicaSet({
-    ...{ ...parts, server, host, files, usesTls: credentials.tls !== null },
-    config: replicaConfigOf(translation, configured, isReachable),
-    network: await networkOf(config, credentials, logger),
-    secrets: () => ({
-      secret: file === null ? text : readFileSync(file, 'utf8'),
-      token: readFileSync(volume.tokenFile, 'utf8'),
-    }),
-  });
-  return { server, replicas, plan, isMember };
+  const prepare: Launcher['prepare'] = async (announced) => {
+    const source = await redisSource(volume, {
+      connectionsMax: translation.connectionsMax,
+      requiresTls: ports.port === 0 && ports.tls !== null,
+      ...{ whyClosed, announced, replicationTls: credentials.tls },
+    });
+    noteQuoting(volume, configured.quoted, logger);
+    return async () => {
+      const server = await launch(source, { logger, onFatal });
+      const { config } = source.config;
+      const { file = null, text = '' } = config.secret ?? {};
+      const isReachable = !isLocal(ports) && !(ports.isProtected && configured.wasDefaultOpen);
+      return {
+        server,
+        config: replicaConfigOf(translation, configured, { isReachable, environment: process.env, startMs: performance.now() }),
+        network: await networkOf(config, credentials, logger),
+        secrets: () => ({
+          secret: file === null ? text : readFileSync(file, 'utf8'),
+          token: readFileSync(volume.tokenFile, 'utf8'),
+        }),
+      };
+    };
+  };
+  return {
+    prepare,
+    usesTls: credentials.tls !== null,
+    successorOf: (host) => successorOf(host, interfaces()),
+    endpointsAt: (host) => endpointsAt(host, translation),
+  };
 }
 
 export async function startRun(parts: RunParts): Promise<Run> {
@@ -230,7 +182,8 @@ export async function startRun(parts: RunParts): Promise<Run> {
   const ports = await redisSettingsOf(translation, configured, logger);
   const whyClosed = (hasUsers: boolean): string =>
     phase === 'starting' || !hasUsers || volume.member.stage === 'joining' ? LOADING : '';
-  const { server, replicas, plan, isMember } = await startServer(parts, ports, whyClosed);
+  const member = await startMember(parts, launcherOf(parts, ports, whyClosed));
+  const { server, replicas, plan, isMember } = member;
   const settings = { ...ports, replication: replicas, replacedClusters: () => volume.member.replaces };
   let saves: Saves | null = null;
   let isNoSave = false;
@@ -240,12 +193,9 @@ export async function startRun(parts: RunParts): Promise<Run> {
     parts.onShutdown();
   };
   const stop = async (): Promise<void> => {
-    const stoppedAtMs = Date.now();
     phase = 'stopping';
-    replicas.stop();
     saves?.stop();
-    await server.stop();
-    recordStop(volume, server, { stoppedAtMs, isNoSave }, logger);
+    await member.stop(isNoSave);
     saves?.stopped();
   };
   // The other members can reach a server only at its Redis port, so it cannot wait for them before it opens that.

@@ -16,26 +16,27 @@
  *     write-back/       those of a save
  */
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import type { Clock } from '../../base/clock.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import { oneAtATime } from '../../base/one-at-a-time.ts';
-import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
-import { replaceFile } from '../../base/replace-file.ts';
 import { isMoved, refuseMovedData } from '../../server/members/moved-data.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { readTextOn, type Vfs } from '../../replication/wal/vfs.ts';
 import { lastEndpoints } from '../../server/members/known-addresses.ts';
 import { ALONE } from '../../server/config/plain-config.ts';
 import { dataDirectories, REDIS_TOKEN_FILE, REDIS_VOLUME, singleFileOf } from '../config/layout.ts';
 import { SECRET_FILE } from '../config/new-config.ts';
-import { fingerprintsOf, stampsOf, type Fingerprint } from './redis-files.ts';
+import type { Fingerprint } from './redis-files.ts';
+import { redisReader, type RedisReader } from './redis-reader.ts';
 import type { MemberRecord, MemberVolume } from '../../server/members/replicaof/member-record.ts';
 import type { Invitation } from '../../server/members/replicaof/messages.ts';
 import type { Position } from './replicas/position.ts';
 import type { FileNames } from './settings.ts';
 import { fromStored, toStored } from './stored-record.ts';
 import { invalid } from './syntax.ts';
+import { withDirectory } from './temporary-files.ts';
 
 /** Describes the last sync, which is a load or a save. */
 export interface SyncRecord {
@@ -81,6 +82,15 @@ export interface Comparison {
   readonly choices: { readonly redis: string; readonly kvraft: string };
 }
 
+/** The simulator has its own. */
+export interface VolumeMachine {
+  readonly clock: Clock;
+  readonly vfs: Vfs;
+  readonly reader: RedisReader;
+}
+
+const THIS_MACHINE: VolumeMachine = { clock: nodeClock, vfs: nodeVfs, reader: redisReader };
+
 export class Volume implements MemberVolume {
   /** Redis's directory. */
   readonly directory: string;
@@ -88,24 +98,28 @@ export class Volume implements MemberVolume {
   readonly singleFile: string;
   readonly tokenFile: string;
   readonly secretFile: string;
+  readonly machine: VolumeMachine;
   /** The value of `--use-data` that an operator has chosen while this process was running. */
   choice = '';
+  readonly #vfs: Vfs;
   #member: MemberRecord;
   /** The files at the last comparison, so that a changed one is not read again for each save that it prevents. */
   #compared: readonly Fingerprint[] = [];
 
   /** Throws if the data belongs to a server with a configuration of its own, or has been moved. */
-  constructor(directory: string) {
+  constructor(directory: string, machine = THIS_MACHINE) {
+    this.machine = machine;
+    this.#vfs = machine.vfs;
     this.directory = directory;
     this.volume = join(directory, REDIS_VOLUME);
     this.singleFile = singleFileOf(this.volume);
     this.tokenFile = this.#path(REDIS_TOKEN_FILE);
     this.secretFile = this.#path(SECRET_FILE);
     this.#member = (this.#read(MEMBER_FILE) as MemberRecord | null) ?? LONE_SERVER;
-    refuseMovedData(this.#data);
-    const own = existsSync(this.singleFile) ? this.#data : '';
-    const other = dataDirectories(this).find((name) => join(this.volume, name) !== own);
-    const hasGrown = this.#member === LONE_SERVER && lastEndpoints(nodeVfs, this.#data) !== null;
+    refuseMovedData(this.#data, this.#vfs);
+    const own = this.#vfs.exists(this.singleFile) ? this.#data : '';
+    const other = dataDirectories(this, this.#vfs).find((name) => join(this.volume, name) !== own);
+    const hasGrown = this.#member === LONE_SERVER && lastEndpoints(this.#vfs, this.#data) !== null;
     if (other !== undefined || hasGrown)
       throw invalid(
         `${other === undefined ? this.#data : join(this.volume, other)} belongs to a server with a configuration: run kvraft server with that configuration, ` +
@@ -125,8 +139,8 @@ export class Volume implements MemberVolume {
     const member = { ...this.#member, ...fields };
     const text = JSON.stringify(member);
     if (text === JSON.stringify(this.#member)) return;
-    mkdirSync(dirname(this.singleFile), { recursive: true, mode: PRIVATE_DIRECTORY });
-    replaceFile(this.#path(MEMBER_FILE), `${text}\n`, PRIVATE_FILE);
+    this.#vfs.makeDirectory(dirname(this.singleFile));
+    this.#vfs.replace(this.#path(MEMBER_FILE), `${text}\n`);
     this.#member = member;
   }
 
@@ -135,8 +149,8 @@ export class Volume implements MemberVolume {
   }
 
   adopt({ secret, token, loaded }: Invitation): void {
-    replaceFile(this.secretFile, secret, PRIVATE_FILE);
-    replaceFile(this.tokenFile, token, PRIVATE_FILE);
+    this.#vfs.replace(this.secretFile, secret);
+    this.#vfs.replace(this.tokenFile, token);
     this.recordSync({
       files: this.record.files,
       version: null,
@@ -147,30 +161,30 @@ export class Volume implements MemberVolume {
 
   /** Removes the data of a stopped server, and all that describes it. Returns its new path if it `keeps` the data. */
   clearData(keeps: boolean): string | null {
-    const path = keeps && existsSync(this.#data) ? this.#moveData() : null;
-    for (const each of [this.#data, this.#path('users.json')]) rmSync(each, { recursive: true, force: true });
+    const path = keeps && this.#vfs.exists(this.#data) ? this.#moveData() : null;
+    for (const each of [this.#data, this.#path('users.json')]) this.#vfs.removeAll(each);
     for (const mark of ['loading', 'unchanged', 'nosave'] as const) this.unmark(mark);
-    nodeVfs.syncDirectory(this.volume);
+    this.#vfs.syncDirectory(this.volume);
     return path;
   }
 
   /** Makes the next start of a volume without data a first one. */
   forgetSync(): void {
-    rmSync(this.#path('redis.json'), { force: true });
+    this.#vfs.removeAll(this.#path('redis.json'));
   }
 
   /** Whether `kvraft install` is taking the data over from the running server. */
   get isMoved(): boolean {
-    return isMoved(this.#data);
+    return isMoved(this.#data, this.#vfs);
   }
 
   get isLoaded(): boolean {
-    return existsSync(this.#data) && !this.has('loading') && this.#member.stage !== 'waiting';
+    return this.#vfs.exists(this.#data) && !this.has('loading') && this.#member.stage !== 'waiting';
   }
 
   /** Whether the data of a completed load is missing. Redis's files then lack the writes since the last sync. */
   get hasLostData(): boolean {
-    return !existsSync(this.#data) && !this.has('loading') && existsSync(this.#path('redis.json'));
+    return !this.#vfs.exists(this.#data) && !this.has('loading') && this.#vfs.exists(this.#path('redis.json'));
   }
 
   /** Without a readable record, all of Redis's files count as changed. */
@@ -182,14 +196,14 @@ export class Volume implements MemberVolume {
   updateRecord(fields: Partial<SyncRecord>): void {
     const text = JSON.stringify(toStored({ ...this.record, ...fields }));
     if (text !== JSON.stringify(this.#read('redis.json')))
-      replaceFile(this.#path('redis.json'), `${text}\n`, PRIVATE_FILE);
+      this.#vfs.replace(this.#path('redis.json'), `${text}\n`);
   }
 
   /** Records files that are in place now. */
   recordSync(fields: Partial<SyncRecord> & Pick<SyncRecord, 'files'>): void {
     this.updateRecord({
       ...fields,
-      home: stampsOf(this.secretFile).identity,
+      home: this.machine.reader.stampsOf(this.secretFile).identity,
       stoppedAtMs: undefined,
     });
   }
@@ -202,27 +216,27 @@ export class Volume implements MemberVolume {
 
   recordUsers(fingerprints: ReadonlyMap<string, string>): void {
     if (!isDeepStrictEqual(this.syncedUsers, fingerprints))
-      replaceFile(this.#path('users.json'), `${JSON.stringify([...fingerprints])}\n`, PRIVATE_FILE);
+      this.#vfs.replace(this.#path('users.json'), `${JSON.stringify([...fingerprints])}\n`);
   }
 
   has(mark: Mark): boolean {
-    return existsSync(this.#path(mark));
+    return this.#vfs.exists(this.#path(mark));
   }
 
   mark(mark: Mark, text = ''): void {
-    replaceFile(this.#path(mark), text, PRIVATE_FILE);
+    this.#vfs.replace(this.#path(mark), text);
   }
 
   unmark(mark: Mark): void {
     if (!this.has(mark)) return;
-    rmSync(this.#path(mark));
-    nodeVfs.syncDirectory(dirname(this.singleFile));
+    this.#vfs.remove(this.#path(mark));
+    this.#vfs.syncDirectory(dirname(this.singleFile));
   }
 
   async compare(names: FileNames): Promise<Comparison> {
     const { record } = this;
     const known = record.files;
-    const files = (this.#compared = await fingerprintsOf(this.directory, names, [
+    const files = (this.#compared = await this.machine.reader.fingerprintsOf(this.directory, names, [
       ...known,
       ...this.#compared,
     ]));
@@ -247,9 +261,9 @@ export class Volume implements MemberVolume {
   ): boolean {
     if (before?.identity === undefined || before.stamp === file.stamp) return false;
     const own = this.secretFile;
-    if (stampsOf(own).identity !== home) return false;
+    if (this.machine.reader.stampsOf(own).identity !== home) return false;
     // `cp -p` onto an existing file keeps its identity. While the server runs, that looks like a backup job that makes a hard link.
-    const isTouched = (path: string): boolean => statSync(path).ctimeMs > stoppedAtMs;
+    const isTouched = (path: string): boolean => this.machine.reader.changedAtMs(path) > stoppedAtMs;
     return (
       before.identity !== file.identity || (isTouched(join(this.directory, file.name)) && !isTouched(own))
     );
@@ -258,9 +272,11 @@ export class Volume implements MemberVolume {
   /** Creates a directory for replaced data. */
   newArchive(): string {
     const parent = join(this.volume, 'replaced');
-    nodeVfs.makeDirectory(parent);
-    const archive = mkdtempSync(join(parent, `${new Date().toISOString().replace(/[-:]|\.\d+/g, '')}-`));
-    nodeVfs.syncDirectory(parent);
+    const time = new Date(this.machine.clock.wallMs()).toISOString().replace(/[-:]|\.\d+/g, '');
+    let number = 1;
+    while (this.#vfs.exists(join(parent, `${time}-${number}`))) number++;
+    const archive = join(parent, `${time}-${number}`);
+    this.#vfs.makeDirectory(archive);
     return archive;
   }
 
@@ -277,71 +293,49 @@ export class Volume implements MemberVolume {
 
   #moveData(): string {
     const path = join(this.newArchive(), basename(this.#data));
-    renameSync(this.#data, path);
+    this.#vfs.rename(this.#data, path);
     // The mark of the next load must never apply to this data.
-    for (const directory of [dirname(path), this.volume]) nodeVfs.syncDirectory(directory);
+    for (const directory of [dirname(path), this.volume]) this.#vfs.syncDirectory(directory);
     return path;
   }
 
   /** Deletes what an incomplete load has left, and puts back the data that it was to replace. */
   discardLoad(): void {
     if (this.isLoaded) return;
-    for (const path of [this.#data, join(this.volume, 'tmp')]) rmSync(path, { recursive: true, force: true });
-    const text = this.has('loading') ? readFileSync(this.#path('loading'), 'utf8') : '';
+    for (const path of [this.#data, join(this.volume, 'tmp')]) this.#vfs.removeAll(path);
+    const text = this.has('loading') ? readTextOn(this.#vfs, this.#path('loading')) : '';
     const earlier = text === '' ? null : (JSON.parse(text) as EarlierData);
-    if (earlier === null || !existsSync(join(this.volume, earlier.path))) return;
+    if (earlier === null || !this.#vfs.exists(join(this.volume, earlier.path))) return;
     // The load can have recorded its files already, which would hide that they differ from this data.
     if (earlier.record !== undefined) this.updateRecord(earlier.record);
     this.unmark('loading');
-    renameSync(join(this.volume, earlier.path), this.#data);
-    nodeVfs.syncDirectory(this.volume);
+    this.#vfs.rename(join(this.volume, earlier.path), this.#data);
+    this.#vfs.syncDirectory(this.volume);
     for (const mark of earlier.marks) this.mark(mark);
   }
 
   /** Runs a load with its temporary files in the volume, unless TMPDIR is set. A container may have no other space. */
   withTemporaryFiles<T>(work: () => Promise<T>): Promise<T> {
-    return this.#inTurn(() => this.#withTemporaryFiles(work)) as Promise<T>;
+    return this.#inTurn(() => this.machine.reader.withTemporaryFiles(join(this.volume, 'tmp'), work)) as Promise<T>;
   }
 
   /** A comparison of files can outlast the run that has begun it. */
   readonly #inTurn = oneAtATime((work: () => Promise<unknown>) => work());
 
-  #withTemporaryFiles<T>(work: () => Promise<T>): Promise<T> {
-    const { TMPDIR: before } = process.env;
-    return this.#withDirectory('tmp', (path) => {
-      process.env['TMPDIR'] ||= path;
-      return work();
-    }).finally(() => {
-      if (before === undefined) delete process.env['TMPDIR'];
-      else process.env['TMPDIR'] = before;
-    });
-  }
-
   /** Runs a save with an empty directory for its files. */
   withStaging<T>(work: (path: string) => Promise<T>): Promise<T> {
-    return this.#withDirectory(STAGING, work);
+    return withDirectory(join(this.volume, STAGING), work);
   }
 
   /** Deletes what an interrupted save has left. */
   discardSave(): void {
-    rmSync(join(this.volume, STAGING), { recursive: true, force: true });
-  }
-
-  async #withDirectory<T>(name: string, work: (path: string) => Promise<T>): Promise<T> {
-    const path = join(this.volume, name);
-    await rm(path, { recursive: true, force: true });
-    mkdirSync(path, { mode: PRIVATE_DIRECTORY });
-    try {
-      return await work(path);
-    } finally {
-      await rm(path, { recursive: true, force: true });
-    }
+    this.#vfs.removeAll(join(this.volume, STAGING));
   }
 
   /** Returns null if the file is missing or is not JSON. */
   #read(name: string): unknown {
     try {
-      return JSON.parse(readFileSync(this.#path(name), 'utf8'));
+      return JSON.parse(readTextOn(this.#vfs, this.#path(name)));
     } catch (error) {
       if (error instanceof SyntaxError || (error as NodeJS.ErrnoException).code === 'ENOENT') return null;
       throw error;

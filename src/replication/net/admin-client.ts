@@ -28,6 +28,7 @@ export async function askAdmin(address: AdminAddress, request: unknown): Promise
   if (frame.length - FRAME_HEADER_BYTES > netLimits.adminRequestBytesMax) {
     throw invalid('the request is too large');
   }
+  if (address.network !== undefined) return address.network(address, request, address.timeoutMs);
   const response = await ask(address, frame);
   return response === CALL_AGAIN ? ask(address, frame, FIRST_VERSION) : response;
 }

@@ -19,9 +19,11 @@ export interface ClusterKeys {
   readonly secret: ClusterSecret | null;
   /** Replaces `tls` for connections to the Redis ports of other servers. */
   readonly replicationTls?: Tls | undefined;
+  /** Replaces TCP for administrative requests, in the simulator. */
+  readonly network?: ((address: Address, request: unknown, timeoutMs: number) => Promise<unknown>) | undefined;
 }
 
-export interface Address extends Partial<Pick<ClusterKeys, 'tls' | 'secret'>> {
+export interface Address extends Partial<Pick<ClusterKeys, 'tls' | 'secret' | 'network'>> {
   readonly host: string;
   readonly port: number;
 }

@@ -4,6 +4,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { orNull } from '../../base/or-null.ts';
 import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { remainder } from '../../base/remainder.ts';
+import { replaceFile } from '../../base/replace-file.ts';
 import { DIRECTORIES_ARE_SYNCED, syncDirectory } from '../../base/sync-directory.ts';
 import { BLOCK_BYTES } from './format.ts';
 import { freeBytes } from './free-space.ts';
@@ -33,6 +34,7 @@ export const nodeVfs: Vfs = {
       .filter((entry) => entry.isFile())
       .map(({ name }) => name)
       .sort(),
+  entries: (path) => fs.readdirSync(path).sort(),
   exists: (path) => fs.existsSync(path),
   open: (path, create) =>
     new LogFile(fs.openSync(path, create ? LOG_FLAGS | fs.constants.O_CREAT : LOG_FLAGS, PRIVATE_FILE)),
@@ -52,12 +54,14 @@ export const nodeVfs: Vfs = {
   },
   readFile: (path) => fs.readFileSync(path),
   openReader,
+  replace: (path, text) => replaceFile(path, text, PRIVATE_FILE),
   rename(from, to) {
     fs.renameSync(from, to);
   },
   remove(path) {
     fs.unlinkSync(path);
   },
+  removeAll: (path) => fs.rmSync(path, { recursive: true, force: true }),
   detach(path, onShrunk) {
     // This can fail, for example when the process is out of file descriptors.
     const descriptor = orNull(() => fs.openSync(path, 'r+'));

@@ -47,6 +47,8 @@ export interface Vfs {
   makeDirectory(path: string): void;
   /** Returns the sorted names of the files in the directory. */
   list(path: string): string[];
+  /** Like `list`, with the subdirectories. */
+  entries(path: string): string[];
   exists(path: string): boolean;
   /** Opens a file for reading and writing. A missing file is created if `create` is set, and throws otherwise. */
   open(path: string, create: boolean): VfsFile;
@@ -59,9 +61,13 @@ export interface Vfs {
   readFile(path: string): Uint8Array;
   /** Opens a large file for partial reads. */
   openReader(path: string): FileReader;
-  /** Replaces `to` atomically; durable only after `syncDirectory`. */
+  /** Creates or replaces a small private file durably and in one step. */
+  replace(path: string, text: string): void;
+  /** Moves a file or a directory, and replaces a file at `to` atomically; durable only after `syncDirectory`. */
   rename(from: string, to: string): void;
   remove(path: string): void;
+  /** Removes a file or a whole directory, if it exists. A crash can leave any part of it. */
+  removeAll(path: string): void;
   /**
    * Unlinks a large file. The returned function frees its blocks gradually, because that can be slow, and
    * calls back when done. If the unlink could not be made durable, the name may reappear after a crash; pass
@@ -73,6 +79,8 @@ export interface Vfs {
   /** Opens a directory for non-blocking syncs while requests are served. */
   openDirectory(path: string): VfsDirectory;
 }
+
+export const readTextOn = (vfs: Vfs, path: string): string => Buffer.from(vfs.readFile(path)).toString();
 
 /** Replaces a small file, so that a crash leaves either its old or its new text. Blocks. Durable only after `syncDirectory`. */
 export function replaceFileOn(vfs: Vfs, path: string, text: string): void {

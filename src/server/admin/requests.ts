@@ -23,7 +23,6 @@ import { SERVER_ID_MAX } from '../config/config.ts';
 import { visibleObservation, visibleOverview } from '../cluster/overview.ts';
 import type { Integrity } from '../integrity/integrity.ts';
 import { answerJoin, type JoinParts } from '../members/join.ts';
-import type { Announcing } from '../members/announcing.ts';
 import type { PeerStatus } from '../members/joiner/standing.ts';
 import { planChange } from '../members/plan.ts';
 import { compact, readDisks, type CompactionHost } from '../space/compaction.ts';
@@ -56,7 +55,7 @@ export interface AdminHost extends AdoptionHost, PresenceParts, JoinParts {
   readonly diagnostics: Diagnostics;
   readonly space: LocalSpace;
   readonly survivor: () => Survivor;
-  readonly history: Announcing['history'];
+  readonly standing: () => PeerStatus;
   /** Null until `redis-server` has opened its ports. */
   readonly replication: () => Pick<Replication, 'settings' | 'settle'> | null;
   /** Null unless the server has taken the place of a Redis, and has opened its ports. */
@@ -231,31 +230,7 @@ export const adminRequests = {
     handle: ({ replication }: AdminHost) => ({ settings: replication()?.settings ?? null }),
   }),
   /** The part of the status that a joiner needs, and the history that it takes as proof. */
-  standing: peer({
-    needs: 'secret',
-    shape: none,
-    handle(host: AdminHost): PeerStatus {
-      const { id, clusterId, leaderId, voters, learners, members, lastApplied, ...rest } = host.status();
-      const {
-        formerClusterIds = [],
-        places = [],
-        arePlacesReplicated = false,
-        closed = '',
-        awaitsRestore,
-      } = rest;
-      return {
-        ...{ id, clusterId, leaderId, voters, learners, members, lastApplied },
-        ...{
-          formerClusterIds,
-          places,
-          arePlacesReplicated,
-          closed,
-          ...(awaitsRestore && { awaitsRestore }),
-          ...host.history(),
-        },
-      };
-    },
-  }),
+  standing: peer({ needs: 'secret', shape: none, handle: ({ standing }: AdminHost) => standing() }),
   settle: peer<SettleRequest, Refusal & { readonly settlement?: Settlement }, AdminHost>({
     needs: 'secret',
     shape: fields({ conflict: optional(text), loadsFiles: optional(flag) }),

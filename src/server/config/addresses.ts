@@ -5,13 +5,14 @@ import type { MonitorConfig } from './monitors.ts';
 /** The peer address (LogPort) of a server, used by the other servers and the command line. */
 export const serverAddress = (
   { hostname, logPort }: Pick<ServerConfig, 'hostname' | 'logPort'>,
-  { tls, secret, replicationTls }: ClusterKeys,
+  { tls, secret, replicationTls, network }: ClusterKeys,
 ): Address => ({
   host: hostname,
   port: logPort,
   // A server that announces its Redis port has its own LogPort on localhost.
   tls: hostname === 'localhost' ? tls : (replicationTls ?? tls),
   secret,
+  ...(network && { network }),
 });
 
 /** The address of a monitor, used by servers, other monitors and the command line. */

@@ -15,10 +15,11 @@ export function checkConfigWarnings(
   { warnings, audit, variables }: ClusterConfig,
   directory: string,
   logger: Logger,
+  vfs = nodeVfs,
 ): void {
   // Overrides are otherwise hard to discover.
   if (variables.length > 0) logger.info({ variables }, 'environment variables override the configuration');
-  if (warnings.length > 0 && !Identity.exists(nodeVfs, directory))
+  if (warnings.length > 0 && !Identity.exists(vfs, directory))
     throw new KvraftError('INVALID_CONFIG', warnings.join('; '));
   for (const warning of warnings)
     logger.warn(

@@ -1,4 +1,4 @@
-import { nodeClock } from '../../base/node-clock.ts';
+import type { Clock } from '../../base/clock.ts';
 import { FatalRequestError } from '../../common/fatal-request.ts';
 import { whenCaughtUp } from '../../replication/replica/open/caught-up.ts';
 import type { Identity } from '../../replication/replica/members/identity.ts';
@@ -20,6 +20,7 @@ interface WatchedServer {
 export function watchForCrashes(
   dataDirectory: string,
   { replica, machine, identity }: WatchedServer,
+  clock: Clock,
 ): () => void {
   const record = openCrashRecord(dataDirectory, identity);
   if (!record.isAfterCrash) return () => record.close();
@@ -37,7 +38,7 @@ export function watchForCrashes(
       }
     },
   };
-  const cancel = whenCaughtUp({ replica, isBlank: false, clock: nodeClock }, () => {
+  const cancel = whenCaughtUp({ replica, isBlank: false, clock }, () => {
     if (replica.damage.isQuarantined) return;
     replica.applier.machine = machine;
     machine.gate = null;

@@ -1,11 +1,10 @@
-import type { Timer } from '../../base/clock.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import type { Prng } from '../../base/prng.ts';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import { entryIndexOf } from '../../common/fatal-request.ts';
 import type { Logger } from '../../base/logger.ts';
-import { nodeClock } from '../../base/node-clock.ts';
-import { randomPrng } from '../../base/random-prng.ts';
 import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import { Scrubber } from '../../replication/replica/integrity/scrubber.ts';
 import { compareHashes } from '../../replication/replica/integrity/state-hashes.ts';
@@ -14,7 +13,6 @@ import { Identity } from '../../replication/replica/members/identity.ts';
 import { isRaft } from '../../replication/replica/open/open-replica.ts';
 import type { Replica } from '../../replication/replica/replica.ts';
 import type { Store } from '../../replication/store/store.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import type { Wal } from '../../replication/wal/wal-types.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { otherServers, serverAddress } from '../config/addresses.ts';
@@ -27,7 +25,7 @@ import { successorOf } from '../recovery/superseded.ts';
 import type { IntegrityStatus } from '../status/parts.ts';
 import type { ServerStatus } from '../status/status.ts';
 import { watchForCrashes } from './crash-watch.ts';
-import { discardableSpace, readRepairs, repairLimit, spaceObstacle, type Repair } from './repair-log.ts';
+import { discardableSpace, readRepairs, repairLimit, spaceObstacle, type Repair, type RepairHost } from './repair-log.ts';
 import {
   catchUpObstacle,
   LOG_HAS_ENTRY,
@@ -59,6 +57,7 @@ export interface IntegritySetup extends ClusterKeys {
   readonly config: ClusterConfig;
   readonly serverId: number;
   readonly logger: Logger;
+  readonly platform: RepairHost & { readonly newPrng: () => Prng };
   /**
    * Called when the server can be rebuilt safely. The caller must stop it, and open it again with `repairs`, or with `discards`
    * if it has no damage and only lacks the space to catch up.
@@ -92,15 +91,16 @@ export async function findObstacle(
   identity: DamagedServer['identity'],
   { fatalIndex, discards }: RebuildPurpose = {},
 ): Promise<string> {
-  const { config, serverId, logger } = setup;
+  const { config, serverId, logger, platform } = setup;
+  const { clock, vfs } = platform;
   const others = otherServers(setup);
   if (others.length === 0) return 'its configuration has no other server';
   const directory = serverDirectory(config, serverId);
-  const directoryId = Identity.peek(nodeVfs, directory)?.incarnation ?? '';
-  const address = setup.announced ?? lastEndpoints(nodeVfs, directory) ?? endpointsOf(ownConfig(setup));
+  const directoryId = Identity.peek(vfs, directory)?.incarnation ?? '';
+  const address = setup.announced ?? lastEndpoints(vfs, directory) ?? endpointsOf(ownConfig(setup));
   const obstacle =
-    verdictObstacle(new Verdicts({ vfs: nodeVfs, clock: nodeClock, directory, logger }, directoryId)) ||
-    (discards ? '' : repairLimit(directory));
+    verdictObstacle(new Verdicts({ vfs, clock, directory, logger }, directoryId)) ||
+    (discards ? '' : repairLimit(directory, platform));
   if (obstacle !== '') return obstacle;
   const reports = await reportsOfServing(others);
   const responding =
@@ -110,11 +110,11 @@ export async function findObstacle(
     return discards
       ? catchUpObstacle(
           own,
-          discardableSpace(directory, discards.logBytes, discards.stateBytes),
+          discardableSpace(directory, platform, discards.logBytes, discards.stateBytes),
           responding,
           reports,
         )
-      : repairObstacle(own, reports) || spaceObstacle(directory);
+      : repairObstacle(own, reports) || spaceObstacle(directory, platform);
   } catch (error) {
     return `its disk space is unknown: ${messageOf(error)}`;
   }
@@ -127,6 +127,7 @@ export async function findObstacle(
 export class Integrity {
   readonly #setup: IntegritySetup;
   readonly #parts: IntegrityParts;
+  readonly #clock: Clock;
   readonly #dataDirectory: string;
   readonly #scrubber: Scrubber;
   readonly #lastRepair: Repair | null;
@@ -141,22 +142,23 @@ export class Integrity {
   #recordCleanStop = (): void => undefined;
 
   constructor(setup: IntegritySetup, parts: IntegrityParts) {
-    const { config, serverId, logger } = setup;
+    const { config, serverId, logger, platform } = setup;
     const { damage, engine } = parts.replica;
     this.#setup = setup;
     this.#parts = parts;
+    this.#clock = platform.clock;
     const intervalMs = config.scrubIntervalMs;
     this.#scrubber = new Scrubber({
       ...parts,
       damage,
-      clock: nodeClock,
-      prng: randomPrng(),
+      clock: this.#clock,
+      prng: platform.newPrng(),
       logger,
       intervalMs,
     });
     this.#dataDirectory = serverDirectory(config, serverId);
     this.#scrubber.onComplete = () => resetStarts(this.#dataDirectory);
-    this.#lastRepair = readRepairs(this.#dataDirectory).at(-1) ?? null;
+    this.#lastRepair = readRepairs(this.#dataDirectory, platform.vfs).at(-1) ?? null;
     damage.mayQuarantine = () => engine.members.length > 1;
     damage.onChange = () => this.#onDamage();
     damage.recordsFatal = true;
@@ -176,7 +178,7 @@ export class Integrity {
         'restore a backup into an empty data directory, or set "scrubIntervalMs": 0 to save the readable keys';
       throw new KvraftError('STORE_DAMAGED', `${message}; ${advice}`);
     }
-    FailureLog.of(this.#setup.logger, nodeClock).failed(
+    FailureLog.of(this.#setup.logger, this.#clock).failed(
       'repair',
       `serving damaged data, because scrubIntervalMs is 0: ${message}`,
     );
@@ -187,7 +189,7 @@ export class Integrity {
     const { config, knownDamage } = this.#setup;
     const { replica } = this.#parts;
     runningServers.add(replica.damage);
-    this.#recordCleanStop = watchForCrashes(this.#dataDirectory, this.#parts);
+    this.#recordCleanStop = watchForCrashes(this.#dataDirectory, this.#parts, this.#clock);
     if (knownDamage !== undefined) replica.damage.report(knownDamage.error);
     if (config.scrubIntervalMs === 0) return;
     this.#scrubber.start();
@@ -270,10 +272,10 @@ export class Integrity {
     if (successorOf(clusterId, statuses) === undefined) return 'it does not reach the recovered server';
     // The port stays open while a leader hands over, but no rebuild would follow.
     if (this.#isStopped) return 'it is stopping';
-    const obstacle = verdictObstacle(verdicts) || spaceObstacle(this.#dataDirectory);
+    const obstacle = verdictObstacle(verdicts) || spaceObstacle(this.#dataDirectory, this.#setup.platform);
     const error = new KvraftError('WRONG_CLUSTER', 'kvraft recover --skip-entry has replaced its cluster');
     if (obstacle === '')
-      nodeClock.nextTurn(
+      this.#clock.nextTurn(
         () => this.#isStopped || this.#setup.onRepairable({ error, verdicts: verdicts.all }),
       );
     return obstacle;
@@ -282,7 +284,7 @@ export class Integrity {
   async #scrubNow(): Promise<boolean> {
     const pass = this.#scrubber.verifyAll();
     for (;;) {
-      await new Promise<void>((resolve) => nodeClock.nextTurn(resolve));
+      await new Promise<void>((resolve) => this.#clock.nextTurn(resolve));
       const step = this.#isStopped ? pass.return(false) : pass.next();
       if (step.done === true) return step.value;
     }
@@ -290,7 +292,7 @@ export class Integrity {
 
   #onDamage(): void {
     if (this.#isStopped) return;
-    if (this.#parts.replica.damage.isQuarantined) nodeClock.defer(this.#parts.onQuarantine);
+    if (this.#parts.replica.damage.isQuarantined) this.#clock.defer(this.#parts.onQuarantine);
     this.#repairLater();
   }
 
@@ -300,7 +302,7 @@ export class Integrity {
   }
 
   #repairLater(): void {
-    if (!this.#isStopped) this.#repairTimer ??= nodeClock.setTimer(RETRY_MS, () => void this.#tryRepair());
+    if (!this.#isStopped) this.#repairTimer ??= this.#clock.setTimer(RETRY_MS, () => void this.#tryRepair());
   }
 
   async #tryRepair(): Promise<void> {
@@ -342,7 +344,7 @@ export class Integrity {
   #compareLater(): void {
     if (this.#isStopped) return;
     const delayMs = Math.min(COMPARE_EVERY_MS, this.#setup.config.scrubIntervalMs);
-    this.#compareTimer = nodeClock.setTimer(
+    this.#compareTimer = this.#clock.setTimer(
       delayMs,
       () => void this.#compare().then(() => this.#compareLater()),
     );

@@ -5,24 +5,25 @@ import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { silentLogger } from '../../base/logger.ts';
 import { replacedIn } from '../members/rebuild.ts';
+import { nodePlatform } from '../runtime/platform.ts';
 import { discardableSpace, recordRepair, repairLimit } from './repair-log.ts';
 
-test('repairs keep the latest damaged copy and those of manual rebuilds, and stop after three in an hour', async (t) => {
+test('repairs keep the latest damaged copy and those of manual rebuilds, and stop after three in an hour', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   t.after(() => rmSync(directory, { recursive: true }));
   mkdirSync(join(directory, 'replaced-1'));
   writeFileSync(join(directory, 'repairs.json'), '{ damaged');
   for (const number of [2, 3, 4]) {
-    assert.equal(repairLimit(directory), '');
+    assert.equal(repairLimit(directory, nodePlatform), '');
     const earlier = replacedIn(directory);
     mkdirSync(join(directory, `replaced-${number}`));
-    await recordRepair(directory, 'bit rot', earlier, silentLogger);
+    recordRepair(directory, 'bit rot', earlier, nodePlatform, silentLogger);
   }
   assert.deepEqual(readdirSync(directory).sort(), ['repairs.json', 'replaced-1', 'replaced-4']);
-  assert.match(repairLimit(directory), /3 times within an hour/);
+  assert.match(repairLimit(directory, nodePlatform), /3 times within an hour/);
   const later = Date.now() + 3_600_000;
   t.mock.method(Date, 'now', () => later);
-  assert.equal(repairLimit(directory), '');
+  assert.equal(repairLimit(directory, nodePlatform), '');
 });
 
 test("a discard frees the state, damaged copies and the log's entries, but not the log's files or other copies", (t) => {
@@ -38,10 +39,10 @@ test("a discard frees the state, damaged copies and the log's entries, but not t
     mkdirSync(dirname(join(directory, file)));
     writeFileSync(join(directory, file), Buffer.alloc(bytes));
   }
-  const { discardedBytes, keptBytes } = discardableSpace(directory, 300);
+  const { discardedBytes, keptBytes } = discardableSpace(directory, nodePlatform, 300);
   assert.deepEqual([discardedBytes, keptBytes], [321, 4_000]);
   assert.equal(
-    discardableSpace(directory, 300, 0).discardedBytes,
+    discardableSpace(directory, nodePlatform, 300, 0).discardedBytes,
     320,
     'a snapshot in transfer is no outdated data',
   );

@@ -1,14 +1,11 @@
 /** `repairs.json` in a data directory lists the latest automatic repairs, oldest first. A rebuild leaves it in place. */
-import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
+import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { replaceFile } from '../../base/replace-file.ts';
 import { messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import type { Logger } from '../../base/logger.ts';
-import { nodeClock } from '../../base/node-clock.ts';
-import { PRIVATE_FILE } from '../../base/private-files.ts';
-import { freeIn } from '../../replication/store/lmdb-failures.ts';
+import type { Clock } from '../../base/clock.ts';
+import { readTextOn, type Vfs } from '../../replication/wal/vfs.ts';
 import { discard, replacedIn } from '../members/rebuild.ts';
 import type { DiscardableSpace } from './repair-rules.ts';
 
@@ -26,12 +23,20 @@ export interface Repair {
   readonly damage: string;
 }
 
+export interface RepairHost {
+  readonly clock: Clock;
+  readonly vfs: Vfs;
+  /** The free space of a directory's disk. */
+  readonly freeIn: (directory: string) => number;
+  readonly bytesIn: typeof bytesIn;
+}
+
 const pathOf = (directory: string): string => join(directory, 'repairs.json');
 
 /** A missing or damaged file counts as empty. */
-export function readRepairs(directory: string): Repair[] {
+export function readRepairs(directory: string, vfs: Vfs): Repair[] {
   try {
-    const repairs = JSON.parse(readFileSync(pathOf(directory), 'utf8')) as Repair[];
+    const repairs = JSON.parse(readTextOn(vfs, pathOf(directory))) as Repair[];
     return repairs.filter(({ at, damage }) => at > 0 && at < DATE_MS_MAX && typeof damage === 'string');
   } catch {
     return [];
@@ -39,16 +44,16 @@ export function readRepairs(directory: string): Repair[] {
 }
 
 /** Why no further repair is allowed now, or an empty string. */
-export function repairLimit(directory: string): string {
-  const recent = readRepairs(directory).filter(({ at }) => Math.abs(nodeClock.wallMs() - at) < HOUR_MS);
+export function repairLimit(directory: string, { clock, vfs }: RepairHost): string {
+  const recent = readRepairs(directory, vfs).filter(({ at }) => Math.abs(clock.wallMs() - at) < HOUR_MS);
   if (recent.length < REPAIRS_PER_HOUR_MAX) return '';
   return `it was repaired ${recent.length} times within an hour: replace its disk, or delete ${pathOf(directory)} to try again`;
 }
 
 /** Why the disk cannot hold a second copy of the data, or an empty string. A rebuild that fills the disk never finishes. */
-export function spaceObstacle(directory: string): string {
+export function spaceObstacle(directory: string, { vfs, freeIn, bytesIn }: RepairHost): string {
   const needed = bytesIn([join(directory, 'state'), join(directory, 'log')]);
-  const reclaimed = bytesIn(replacedIn(directory).filter(isDamagedCopy));
+  const reclaimed = bytesIn(damagedCopies(directory, vfs));
   // The new identity is written before the earlier copies are deleted.
   const missing = Math.max(needed - reclaimed, MIB) - freeIn(directory);
   return missing <= 0
@@ -63,29 +68,31 @@ export function spaceObstacle(directory: string): string {
  */
 export function discardableSpace(
   directory: string,
+  { vfs, freeIn, bytesIn }: RepairHost,
   logBytes: number,
   stateBytes = Infinity,
 ): DiscardableSpace {
-  const copies = replacedIn(directory);
+  const damaged = damagedCopies(directory, vfs);
   const storedBytes = bytesIn([join(directory, 'state')]);
   const stagedBytes = Math.max(0, storedBytes - stateBytes);
   return {
     freeBytes: freeIn(directory) + stagedBytes,
-    discardedBytes: storedBytes - stagedBytes + bytesIn(copies.filter(isDamagedCopy)) + logBytes,
-    keptBytes: bytesIn(copies.filter((copy) => !isDamagedCopy(copy))),
+    discardedBytes: storedBytes - stagedBytes + bytesIn(damaged) + logBytes,
+    keptBytes: bytesIn(replacedIn(directory, vfs).filter((copy) => !damaged.includes(copy))),
   };
 }
 
 /** Deletes a lagging server's data, and the damaged copies of earlier repairs. */
-export function discardWithCopies(directory: string, logger: Logger): void {
-  for (const copy of replacedIn(directory).filter(isDamagedCopy)) rmSync(copy, { recursive: true });
-  discard(directory, logger);
+export function discardWithCopies(directory: string, logger: Logger, vfs: Vfs): void {
+  for (const copy of damagedCopies(directory, vfs)) vfs.removeAll(copy);
+  discard(directory, logger, vfs);
 }
 
-const isDamagedCopy = (copy: string): boolean => existsSync(join(copy, NOTE));
+const damagedCopies = (directory: string, vfs: Vfs): string[] =>
+  replacedIn(directory, vfs).filter((copy) => vfs.exists(join(copy, NOTE)));
 
 /** The total size of these files and directories. Missing ones count as empty. */
-function bytesIn(paths: readonly string[]): number {
+export function bytesIn(paths: readonly string[]): number {
   let bytes = 0;
   for (const path of paths) {
     const stats = statSync(path, { throwIfNoEntry: false });
@@ -99,22 +106,22 @@ function bytesIn(paths: readonly string[]): number {
  * Records the repair that has just moved the data aside, and deletes the damaged copies of earlier repairs, which would
  * fill the disk. `earlier` is the result of `replacedIn` before the repair.
  */
-export async function recordRepair(
+export function recordRepair(
   directory: string,
   damage: string,
   earlier: readonly string[],
+  { clock, vfs }: RepairHost,
   logger: Logger,
-): Promise<void> {
-  const repairs = [...readRepairs(directory), { at: nodeClock.wallMs(), damage }].slice(
+): void {
+  const repairs = [...readRepairs(directory, vfs), { at: clock.wallMs(), damage }].slice(
     -REPAIRS_PER_HOUR_MAX,
   );
   try {
-    replaceFile(pathOf(directory), `${JSON.stringify(repairs, null, 2)}\n`, PRIVATE_FILE);
-    for (const copy of replacedIn(directory)) {
-      if (!earlier.includes(copy)) replaceFile(join(copy, NOTE), `${damage}\n`, PRIVATE_FILE);
-      else if (isDamagedCopy(copy)) await rm(copy, { recursive: true });
-    }
+    vfs.replace(pathOf(directory), `${JSON.stringify(repairs, null, 2)}\n`);
+    for (const copy of replacedIn(directory, vfs))
+      if (!earlier.includes(copy)) vfs.replace(join(copy, NOTE), `${damage}\n`);
+    for (const copy of damagedCopies(directory, vfs)) if (earlier.includes(copy)) vfs.removeAll(copy);
   } catch (error) {
-    FailureLog.of(logger, nodeClock).failed('repair-record', `cannot record the repair: ${messageOf(error)}`);
+    FailureLog.of(logger, clock).failed('repair-record', `cannot record the repair: ${messageOf(error)}`);
   }
 }

@@ -63,7 +63,7 @@ export async function openReplica<Result>(options: OpenReplicaOptions<Result>): 
   try {
     await listen(transport);
     const identity = { serverId, foundingServers: servers.map(({ id }) => id), prng: randomPrng() };
-    if (rebuild) await prepareRebuild(dataDir, identity, others, logger);
+    if (rebuild) await prepareRebuild(dataDir, identity, others, { logger });
     const onOpened = (part: OpenPart): void => void opened.push(part);
     replica = new RunningReplica({ config, stateMachine, logger, lock, transport, onOpened });
     return replica;

@@ -217,7 +217,7 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
 
   async #end(): Promise<void> {
     this.#joiner.stop();
-    if (this.#failure === null) await handOver(this.#open.replica);
+    if (this.#failure === null) await handOver(this.#open.replica, nodeClock);
     await closeMember(this.#member);
     this.#onClosed(this.#failure);
   }

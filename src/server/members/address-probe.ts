@@ -1,5 +1,4 @@
-import type { Timer } from '../../base/clock.ts';
-import { nodeClock } from '../../base/node-clock.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
 import { askAdmin } from '../../replication/net/admin-client.ts';
 import { hasSamePorts, isSameEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
@@ -15,6 +14,7 @@ export interface AddressProbeOptions {
   readonly processId: string;
   readonly addressBook: AddressBook;
   readonly keys: ClusterKeys;
+  readonly clock: Clock;
   /** Called when this server turns out to be reachable at another address than the one it announced. */
   readonly onFound: () => void;
 }
@@ -43,7 +43,7 @@ export class AddressProbe {
       this.#isAsking = false;
       if (this.#isOver) return;
       this.#timer?.cancel();
-      if (!isHere) this.#timer = nodeClock.setTimer(ASK_EVERY_MS, () => this.check());
+      if (!isHere) this.#timer = this.#options.clock.setTimer(ASK_EVERY_MS, () => this.check());
       else if (this.#expected !== null) {
         this.#options.addressBook.own = endpoints;
         this.#options.onFound();

@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { FailureLog } from '../../common/failure-log.ts';
+import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { parseConfig, type ClusterConfig } from '../config/config.ts';
 import { plainServers } from '../config/plain-config.ts';
 import { knownAddresses } from '../runtime/open-server.ts';
@@ -44,7 +45,7 @@ test('an edited address stays pending over restarts, and a recorded member is no
   const run = (...hosts: string[]) => {
     const config = parseConfig(JSON.stringify({ path, servers: plainServers(hosts) }), 'config.json');
     const record = new ClusterRecord(config, 0);
-    const known = knownAddresses({ config: record.config, record, serverId: 0, logger }, directory);
+    const known = knownAddresses({ config: record.config, record, serverId: 0, logger }, nodeVfs, directory);
     assert.ok(known !== null);
     const { changed, servers } = known.addresses;
     known.update({ own: { ...known.own, isReplicated: true }, isReplicated: true, unsettled: known.changed });

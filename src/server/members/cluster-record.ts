@@ -3,18 +3,18 @@
  * in the server's data directory. A cluster that is founded only once keeps it elsewhere, so that it outlives the data disk, and adds the
  * hashes of its administrators' tokens (docs/adr/0071-founding-happens-once.md).
  */
-import { readFileSync, rmSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
 import { orNull } from '../../base/or-null.ts';
-import { PRIVATE_FILE } from '../../base/private-files.ts';
-import { replaceFile } from '../../base/replace-file.ts';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import { GENERATED_CA_NAME, timeOf } from '../../common/tls/certificates.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import { isEndpoints, isSameEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
+import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { readTextOn, type Vfs } from '../../replication/wal/vfs.ts';
 import type { AccessView } from '../../state/access/access.ts';
 import { serverDirectory, type ClusterConfig, type ServerConfig } from '../config/config.ts';
 import { endpointsOf, hasOnlyRedisPort, serverAt } from '../config/configured-address.ts';
@@ -70,11 +70,13 @@ export class ClusterRecord {
   readonly #serverId: number | null;
   /** The first one that the server can write to is used. */
   readonly #files: readonly string[];
+  readonly #vfs: Vfs;
   #saved: SavedRecord | null = null;
   #isWritten = true;
 
   /** `serverId` keeps its configured address. Throws `INVALID_CONFIG` if a file that the data cannot replace is damaged. */
-  constructor(config: ClusterConfig, serverId: number | null) {
+  constructor(config: ClusterConfig, serverId: number | null, vfs = nodeVfs) {
+    this.#vfs = vfs;
     this.#configured = config.servers;
     this.#serverId = serverId;
     this.isFoundedOnce = isSecure(config);
@@ -84,7 +86,7 @@ export class ClusterRecord {
       : filesInData(config, serverId);
     // Where both exist, the one that the server cannot write to is the older.
     for (const file of this.#files.toReversed())
-      this.#saved ??= this.isFoundedOnce ? readRecord(file) : orNull(() => readRecord(file));
+      this.#saved ??= this.isFoundedOnce ? readRecord(vfs, file) : orNull(() => readRecord(vfs, file));
     const servers = (): readonly ServerConfig[] => this.#servers;
     const { tlsMode } = this.#saved ?? {};
     this.tlsMode = tlsMode;
@@ -136,12 +138,12 @@ export class ClusterRecord {
   #write(text: string): void {
     const [preferred = '', fallback = preferred] = this.#files;
     try {
-      replaceFile(preferred, text, PRIVATE_FILE);
+      this.#vfs.replace(preferred, text);
     } catch (error) {
       if (!(['EROFS', 'EACCES', 'EPERM'] as const).some((code) => hasCode(error, code))) throw error;
-      return replaceFile(fallback, text, PRIVATE_FILE);
+      return this.#vfs.replace(fallback, text);
     }
-    if (fallback !== preferred) rmSync(fallback, { force: true });
+    if (fallback !== preferred) this.#vfs.removeAll(fallback);
   }
 
   get #servers(): readonly ServerConfig[] {
@@ -194,9 +196,9 @@ export const administratorsIn = (access: AccessView): Administrator[] =>
 const checksumOf = (servers: readonly ServerConfig[]): number =>
   crc32(JSON.stringify(servers.map((server) => [server.id, endpointsOf(server)])));
 
-function readRecord(file: string): SavedRecord | null {
+function readRecord(vfs: Vfs, file: string): SavedRecord | null {
   try {
-    const record = JSON.parse(readFileSync(file, 'utf8')) as SavedRecord;
+    const record = JSON.parse(readTextOn(vfs, file)) as SavedRecord;
     const { members = [], administrators } = record;
     if (members.every(isEndpoints) && administrators.every(({ tokens }) => Array.isArray(tokens)))
       return record;

@@ -1,13 +1,14 @@
 /** A data directory with this file must not be opened: its data is on the way to or from another one, or has left. The file says where. */
-import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { misconfigured } from '../../common/errors.ts';
+import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { readTextOn } from '../../replication/wal/vfs.ts';
 
 export const MOVED_FILE = 'moved.txt';
 
-export const isMoved = (directory: string): boolean => existsSync(join(directory, MOVED_FILE));
+export const isMoved = (directory: string, vfs = nodeVfs): boolean => vfs.exists(join(directory, MOVED_FILE));
 
-export function refuseMovedData(directory: string): void {
-  if (isMoved(directory))
-    throw misconfigured(`${directory}: ${readFileSync(join(directory, MOVED_FILE), 'utf8').trim()}`);
+export function refuseMovedData(directory: string, vfs = nodeVfs): void {
+  if (isMoved(directory, vfs))
+    throw misconfigured(`${directory}: ${readTextOn(vfs, join(directory, MOVED_FILE)).trim()}`);
 }

@@ -1,8 +1,9 @@
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { KvraftError } from '../../common/errors.ts';
+import type { Clock } from '../../base/clock.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import type { Vfs } from '../../replication/wal/vfs.ts';
 import type { Logger } from '../../base/logger.ts';
-import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { generationOf, serverOf } from '../../replication/raft/types.ts';
 import { VERDICT_PREFIX } from '../../replication/replica/integrity/verdicts.ts';
@@ -16,6 +17,14 @@ import type { ServerStatus } from '../status/status.ts';
 /** The files and directories in a server's data directory. */
 const CONTENT = ['identity.json', 'log', 'state'];
 const REPLACED = /^replaced-([0-9]+)$/;
+
+export interface Rebuilding {
+  readonly logger: Logger;
+  readonly clock?: Clock;
+  readonly vfs?: Vfs;
+  /** Removes the old data. Default: `moveAside`. */
+  readonly clear?: ((directory: string, logger: Logger, vfs: Vfs) => void) | undefined;
+}
 
 /** What the other members currently report about this member. */
 interface Known {
@@ -35,12 +44,11 @@ export async function prepareRebuild(
   directory: string,
   setup: IdentitySetup,
   others: readonly Address[],
-  logger: Logger,
-  clear = moveAside,
+  { logger, clock = nodeClock, vfs = nodeVfs, clear = moveAside }: Rebuilding,
 ): Promise<void> {
-  const known = await askOthers(others, setup.serverId);
-  clear(directory, logger);
-  Identity.create(nodeVfs, directory, setup, {
+  const known = await askOthers(others, setup.serverId, clock);
+  clear(directory, logger, vfs);
+  Identity.create(vfs, directory, setup, {
     generation: known.generation + 1,
     clusterId: known.clusterId,
   });
@@ -55,8 +63,7 @@ export async function startOver(
   directory: string,
   others: readonly Address[],
   monitors: readonly Address[],
-  logger: Logger,
-  clear = moveAside,
+  { logger, vfs = nodeVfs, clear = moveAside }: Rebuilding,
 ): Promise<void> {
   const [servers, views] = await Promise.all([
     statusesOf<ServerStatus>(others),
@@ -69,30 +76,30 @@ export async function startOver(
       'start the monitors and the other servers first (kvraft status shows what they are waiting for)';
     throw new KvraftError('UNREACHABLE', message);
   }
-  clear(directory, logger);
+  clear(directory, logger, vfs);
 }
 
 /** The subdirectories to which `moveAside` has moved the data of earlier incarnations. */
-export const replacedIn = (directory: string): string[] =>
-  readdirSync(directory)
+export const replacedIn = (directory: string, vfs = nodeVfs): string[] =>
+  vfs.entries(directory)
     .filter((name) => REPLACED.test(name))
     .map((name) => join(directory, name));
 
 /** Moves the data of the previous incarnation into a new subdirectory, `replaced-<n>`. */
-export function moveAside(directory: string, logger: Logger): void {
-  const present = CONTENT.filter((name) => existsSync(join(directory, name)));
+export function moveAside(directory: string, logger: Logger, vfs = nodeVfs): void {
+  const present = CONTENT.filter((name) => vfs.exists(join(directory, name)));
   if (present.length === 0) return;
   // Continue from the highest number, because earlier directories may have been deleted.
-  const numbers = readdirSync(directory).map((name) => Number(REPLACED.exec(name)?.[1] ?? 0));
+  const numbers = vfs.entries(directory).map((name) => Number(REPLACED.exec(name)?.[1] ?? 0));
   const aside = join(directory, `replaced-${Math.max(...numbers) + 1}`);
-  mkdirSync(aside, PRIVATE_DIRECTORY);
+  vfs.makeDirectory(aside);
   // Move the identity last: until then, the directory still belongs to the old incarnation.
-  for (const name of present.toReversed()) renameSync(join(directory, name), join(aside, name));
+  for (const name of present.toReversed()) vfs.rename(join(directory, name), join(aside, name));
   // Verdicts apply to the old identity, so they must not leave before it.
-  for (const name of readdirSync(directory))
-    if (name.startsWith(VERDICT_PREFIX)) renameSync(join(directory, name), join(aside, name));
-  nodeVfs.syncDirectory(aside);
-  nodeVfs.syncDirectory(directory);
+  for (const name of vfs.entries(directory))
+    if (name.startsWith(VERDICT_PREFIX)) vfs.rename(join(directory, name), join(aside, name));
+  vfs.syncDirectory(aside);
+  vfs.syncDirectory(directory);
   logger.warn(
     { aside },
     'rebuilding: the old data was moved aside; delete it once the rebuild has succeeded',
@@ -100,11 +107,11 @@ export function moveAside(directory: string, logger: Logger): void {
 }
 
 /** Like `moveAside`, for a disk that needs the space. After a crash, the server finds its files damaged, and repairs itself. */
-export function discard(directory: string, logger: Logger): void {
-  const verdicts = readdirSync(directory).filter((name) => name.startsWith(VERDICT_PREFIX));
+export function discard(directory: string, logger: Logger, vfs: Vfs): void {
+  const verdicts = vfs.entries(directory).filter((name) => name.startsWith(VERDICT_PREFIX));
   for (const name of [...CONTENT.toReversed(), ...verdicts]) {
-    rmSync(join(directory, name), { recursive: true, force: true });
-    nodeVfs.syncDirectory(directory);
+    vfs.removeAll(join(directory, name));
+    vfs.syncDirectory(directory);
   }
   logger.info({}, 'deleted the outdated data, because it took the space that this server needs to catch up');
 }
@@ -122,10 +129,11 @@ async function askMember(
   return status === undefined || status.clusterId === '' ? [] : [{ ...status, isServing }];
 }
 
-async function askOthers(others: readonly Address[], serverId: number): Promise<Known> {
+async function askOthers(others: readonly Address[], serverId: number, clock: Clock): Promise<Known> {
   // After a recovery, some of the others may still belong to the old cluster.
   const statuses = await surveyUntilQuorum(others, async () =>
     withoutSuperseded((await Promise.all(others.map(askMember))).flat()),
+    clock,
   );
   if (statuses.length === 0) {
     const message = 'cannot rebuild: no other member with data is responding; start the others first';

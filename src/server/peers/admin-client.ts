@@ -9,6 +9,7 @@ import {
   type Impatience,
 } from '../../replication/net/tcp-sockets.ts';
 import type { ChangeAnswer, MemberChange } from '../../replication/replica/members/changes.ts';
+import type { Clock } from '../../base/clock.ts';
 import { poll } from '../../base/retry.ts';
 import type { Survivor } from '../recovery/survivor.ts';
 import { serverAddress } from '../config/addresses.ts';
@@ -76,13 +77,14 @@ async function mayFormQuorum(others: readonly Address[]): Promise<boolean> {
 export async function surveyUntilQuorum<Member extends { readonly isServing: boolean }>(
   others: readonly Address[],
   survey: () => Promise<readonly Member[]>,
+  clock: Clock,
 ): Promise<readonly Member[]> {
   let members: readonly Member[] = [];
   const isOver = async (): Promise<boolean> => {
     members = await survey();
     return members.some(({ isServing }) => isServing) || !(await mayFormQuorum(others));
   };
-  await poll(isOver, { delayMs: ASK_EVERY_MS, timeoutMs: QUORUM_MS_MAX });
+  await poll(isOver, { delayMs: ASK_EVERY_MS, timeoutMs: QUORUM_MS_MAX, clock });
   return members;
 }
 

@@ -1,4 +1,7 @@
 import { limits } from '../../common/limits.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Prng } from '../../base/prng.ts';
+import type { Vfs } from '../../replication/wal/vfs.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { randomPrng } from '../../base/random-prng.ts';
@@ -10,11 +13,22 @@ import { defaultKvOptions } from '../../state/options.ts';
 import { serverDirectory, type ClusterConfig } from '../config/config.ts';
 import { scaled } from '../host/memory-budget.ts';
 
+/** The part of the `Platform` on which a data directory is opened. */
+export interface Storage {
+  readonly clock: Clock;
+  readonly vfs: Vfs;
+  readonly newPrng: () => Prng;
+  readonly openStore: typeof openLmdbStore;
+}
+
+export const nodeStorage: Storage = { clock: nodeClock, vfs: nodeVfs, newPrng: randomPrng, openStore: openLmdbStore };
+
 export interface DataOwner {
   readonly config: ClusterConfig;
   readonly serverId: number;
   readonly logger: Logger;
   readonly onFatal: (error: Error) => void;
+  readonly platform?: Storage;
 }
 
 /** The options for opening a server's data directory. */
@@ -23,15 +37,16 @@ export const dataSetup = ({
   serverId,
   logger,
   onFatal,
+  platform: { clock, vfs, newPrng, openStore } = nodeStorage,
 }: DataOwner): Omit<ReplicaSetup<KvStateMachine>, 'transport'> => ({
   serverId,
   servers: config.servers.map(({ id }) => id),
   directory: serverDirectory(config, serverId),
-  vfs: nodeVfs,
+  vfs,
   openStore: (path) =>
-    openLmdbStore(path, {
-      clock: nodeClock,
-      prng: randomPrng(),
+    openStore(path, {
+      clock,
+      prng: newPrng(),
       logger,
       checkpointBytes: scaled(config.memory, limits.checkpointBytes),
       prefetchThreadsMax: scaled(config.memory, limits.prefetchThreadsMax),
@@ -47,8 +62,8 @@ export const dataSetup = ({
       },
       config.history,
     ),
-  clock: nodeClock,
-  prng: randomPrng(),
+  clock,
+  prng: newPrng(),
   logger,
   options: config.replica,
   segmentBytes: config.segmentBytes,

@@ -1,4 +1,4 @@
-import { nodeClock } from '../../base/node-clock.ts';
+import type { Clock } from '../../base/clock.ts';
 import type { TcpTransport } from '../../replication/net/tcp-transport.ts';
 import type { Transport } from '../../replication/net/transport.ts';
 import type { Store } from '../../replication/store/store.ts';
@@ -28,16 +28,16 @@ interface Leading {
 }
 
 /** Opens the peer port. Call this first, so that a member whose port is taken fails before it touches its data. */
-export function listen(transport: TcpTransport): Promise<void> {
+export function listen(transport: Pick<TcpTransport, 'listen'>): Promise<void> {
   return new Promise((resolve, reject) => {
     transport.listen((error) => (error === null ? resolve() : reject(error)));
   });
 }
 
 /** If this member is the leader, transfers leadership and waits a limited time for the new leader. */
-export function handOver(replica: Leading): Promise<void> {
+export function handOver(replica: Leading, clock: Clock): Promise<void> {
   return new Promise((resolve) => {
-    const timeout = nodeClock.setTimer(HAND_OVER_MS_MAX, resolve);
+    const timeout = clock.setTimer(HAND_OVER_MS_MAX, resolve);
     replica.onLeaderChange = () => {
       if (replica.isLeader || replica.leaderServer() === null) return;
       timeout.cancel();

@@ -2,11 +2,9 @@ import { KvraftError } from '../../common/errors.ts';
 import { fatalText } from '../../common/fatal-request.ts';
 import { ExceptionLog } from '../../common/guard.ts';
 import { refuseMovedData } from '../members/moved-data.ts';
-import { nodeClock } from '../../base/node-clock.ts';
-import { TcpTransport, type TcpTransportOptions } from '../../replication/net/tcp-transport.ts';
+import type { TcpTransportOptions } from '../../replication/net/tcp-transport.ts';
 import { Identity, type IdentitySetup } from '../../replication/replica/members/identity.ts';
-import { lockDirectory } from '../../replication/wal/directory-lock.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import type { Vfs } from '../../replication/wal/vfs.ts';
 import { monitorAddress, otherServers } from '../config/addresses.ts';
 import { serverDirectory, type ServerConfig } from '../config/config.ts';
 import { peersOf } from '../peers/directory.ts';
@@ -15,15 +13,13 @@ import { listen } from './lifecycle.ts';
 import { dataSetup } from './data-setup.ts';
 import type { Attempt } from '../recovery/survivor.ts';
 import { checkOpenFiles } from '../ports/open-files.ts';
-import { randomPrng } from '../../base/random-prng.ts';
 import { KnownAddresses } from '../members/known-addresses.ts';
 import { prepareRebuild, replacedIn, startOver } from '../members/rebuild.ts';
 import { endpointsOf, ownAt, ownConfig } from '../config/configured-address.ts';
 import { discardWithCopies, recordRepair } from '../integrity/repair-log.ts';
 import type { OpenPart } from '../../replication/replica/open/open-data-directory.ts';
-import { verifyAtStart } from '../integrity/start-check.ts';
 import type { NewIncarnation } from '../members/join.ts';
-import { Server, type OpenServer, type OpenSetup, type ServerSetup } from './server.ts';
+import { Server, type OpenServer, type OpenSetup } from './server.ts';
 
 /**
  * Opens a server's data directory and starts serving. `newIncarnation` replaces the identity of a blank
@@ -33,16 +29,17 @@ export async function openServer(
   setup: OpenSetup,
   newIncarnation: NewIncarnation | null = null,
 ): Promise<OpenServer> {
-  const { config, serverId } = setup;
+  const { config, serverId, platform } = setup;
+  const { clock, vfs } = platform;
   checkOpenFiles(config);
   const configured = ownConfig(setup);
   const dataDirectory = serverDirectory(config, serverId);
-  const lock = await lockDirectory(dataDirectory);
-  const known = knownAddresses(setup, dataDirectory);
+  const lock = await platform.lock(dataDirectory);
+  const known = knownAddresses(setup, vfs, dataDirectory);
   const own =
     known === null || setup.announced !== undefined ? configured : ownAt(known.own, configured, setup);
-  const exceptions = new ExceptionLog(nodeClock, setup.logger);
-  const transport = new TcpTransport({
+  const exceptions = new ExceptionLog(clock, setup.logger);
+  const transport = platform.newTransport({
     ...transportOptions(setup, own, () => server),
     onException: exceptions.report,
   });
@@ -51,11 +48,11 @@ export async function openServer(
   try {
     await listen(transport);
     // A takeover can have begun since the start.
-    refuseMovedData(dataDirectory);
-    const begins = newIncarnation ?? (Identity.exists(nodeVfs, dataDirectory) ? null : setup.joins) ?? null;
-    if (begins !== null) Identity.create(nodeVfs, dataDirectory, identitySetup(setup), begins);
+    refuseMovedData(dataDirectory, vfs);
+    const begins = newIncarnation ?? (Identity.exists(vfs, dataDirectory) ? null : setup.joins) ?? null;
+    if (begins !== null) Identity.create(vfs, dataDirectory, identitySetup(setup), begins);
     else if (setup.rebuild) await rebuild(setup, dataDirectory);
-    if (config.scrubIntervalMs !== 0) await verifyAtStart(dataDirectory, nodeClock, setup.logger);
+    if (config.scrubIntervalMs !== 0) await platform.verifyStore(dataDirectory, setup.logger);
     const attempt = await recoverIfDue(setup, dataDirectory);
     const legacyScope =
       config.legacyAccess === null ? undefined : await legacyScopeOf(config.legacyAccess, own.hostname);
@@ -81,6 +78,7 @@ const endpointsIn = ({ servers }: OpenSetup['config']) =>
 /** Returns null under the primary-backup engine, which takes all addresses from the configuration. */
 export function knownAddresses(
   setup: Pick<OpenSetup, 'config' | 'record' | 'serverId' | 'logger' | 'announced'>,
+  vfs: Vfs,
   dataDirectory: string,
 ): KnownAddresses | null {
   const { config, record, serverId, logger, announced } = setup;
@@ -90,7 +88,7 @@ export function knownAddresses(
   const recorded = endpointsIn(config);
   if (announced !== undefined) configured.set(serverId, announced);
   return new KnownAddresses({
-    vfs: nodeVfs,
+    vfs,
     directory: dataDirectory,
     serverId,
     configured,
@@ -99,27 +97,27 @@ export function knownAddresses(
   });
 }
 
-const identitySetup = ({ config, serverId }: ServerSetup): IdentitySetup => ({
+const identitySetup = ({ config, serverId, platform }: OpenSetup): IdentitySetup => ({
   serverId,
   foundingServers: config.servers.map(({ id }) => id),
-  prng: randomPrng(),
+  prng: platform.newPrng(),
 });
 
 async function rebuild(setup: OpenSetup, dataDirectory: string): Promise<void> {
-  const { config, logger } = setup;
+  const { config, logger, platform } = setup;
   const others = otherServers(setup);
   const monitors = config.monitors.map((monitor) => monitorAddress(monitor, setup));
-  const earlier = replacedIn(dataDirectory);
-  const clear = setup.discards === true ? discardWithCopies : undefined;
+  const earlier = replacedIn(dataDirectory, platform.vfs);
+  const how = { ...platform, logger, clear: setup.discards === true ? discardWithCopies : undefined };
   if (config.engine === 'raft')
-    await prepareRebuild(dataDirectory, identitySetup(setup), others, logger, clear);
-  else await startOver(dataDirectory, others, monitors, logger, clear);
-  if (setup.repairs !== undefined) await recordRepair(dataDirectory, setup.repairs, earlier, logger);
+    await prepareRebuild(dataDirectory, identitySetup(setup), others, how);
+  else await startOver(dataDirectory, others, monitors, how);
+  if (setup.repairs !== undefined) recordRepair(dataDirectory, setup.repairs, earlier, platform, logger);
 }
 
 /** Runs the recovery that was requested or interrupted. Returns null if there is none. */
 async function recoverIfDue(setup: OpenSetup, dataDirectory: string): Promise<Attempt | null> {
-  const isInterrupted = Identity.peek(nodeVfs, dataDirectory)?.isRecovering === true;
+  const isInterrupted = Identity.peek(setup.platform.vfs, dataDirectory)?.isRecovering === true;
   const mode = isInterrupted ? 'keep' : setup.recovers;
   if (mode === undefined) return null;
   const { attemptRecovery, withStoppedMember } = await import('../recovery/stopped-member.ts');
@@ -139,13 +137,13 @@ function transportOptions(
   own: ServerConfig,
   running: () => Server | null,
 ): TcpTransportOptions {
-  const { config, serverId, logger, tls, secret } = setup;
+  const { config, serverId, logger, tls, secret, platform } = setup;
   return {
     serverId,
     listen: { port: own.logPort, host: own.bind, tls, secret },
     peers: peersOf(config, setup),
-    clock: nodeClock,
-    prng: randomPrng(),
+    clock: platform.clock,
+    prng: platform.newPrng(),
     logger,
     onStranger: setup.onStranger,
     onAdmin: (request, respond, from, guard) => {

@@ -1,4 +1,3 @@
-import { nodeClock } from '../../base/node-clock.ts';
 import { messageOf } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
 import type { Tls } from '../../common/tls/tls.ts';
@@ -24,7 +23,7 @@ interface OpeningSetup {
 /** Every request asks whether the server is closed, which must not allocate. */
 const NO_SOURCES: readonly never[] = [];
 
-type OpeningParts = Pick<ServerParts, 'replica' | 'machine' | 'directory'>;
+type OpeningParts = Pick<ServerParts, 'replica' | 'machine' | 'directory' | 'clock'>;
 
 /** Decides whether a server is open to applications, and keeps the record of its cluster once it is. */
 export class Opening {
@@ -77,7 +76,7 @@ export class Opening {
 
   get isFirstStart(): boolean {
     const { record, tls } = this.#setup;
-    return record?.isFoundedOnce === true && isFirstStart(record, tls, nodeClock.wallMs());
+    return record?.isFoundedOnce === true && isFirstStart(record, tls, this.#parts.clock.wallMs());
   }
 
   /** A server that is replaying its log, or has been cut off, may know less than the record. */
@@ -90,7 +89,7 @@ export class Opening {
     if (replica.leaderServer() === null && !canBeFirst) return;
     try {
       const current = record.isFoundedOnce
-        ? { administrators: administratorsIn(machine.access), changedAtMs: nodeClock.wallMs() }
+        ? { administrators: administratorsIn(machine.access), changedAtMs: this.#parts.clock.wallMs() }
         : undefined;
       record.update(directory.addresses, current);
       logger.succeeded('record-file');

@@ -2,9 +2,7 @@
 import { poll } from '../../base/retry.ts';
 import { isDamage } from '../../common/damage.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { nodeClock } from '../../base/node-clock.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { serverAddress } from '../config/addresses.ts';
 import { serverDirectory } from '../config/config.ts';
 import { ownConfig } from '../config/configured-address.ts';
@@ -41,21 +39,22 @@ export async function repairStopped(setup: OpenSetup, damage: FoundDamage | null
 
 async function repairAtStart(setup: OpenSetup, damage: KvraftError): Promise<OpenServer> {
   const { config, serverId } = setup;
-  const identity = Identity.peek(nodeVfs, serverDirectory(config, serverId));
-  const endMs = nodeClock.monotonicMs() + WAIT_TIMEOUTS * config.replica.electionTimeoutMs;
+  const { clock, vfs } = setup.platform;
+  const identity = Identity.peek(vfs, serverDirectory(config, serverId));
+  const endMs = clock.monotonicMs() + WAIT_TIMEOUTS * config.replica.electionTimeoutMs;
   const attempt = async (): Promise<OpenServer | false> => {
     const isClone = await isOriginalRunning(setup);
     const result = isClone
       ? IS_CLONE
       : (await findObstacle(setup, identity)) || (await rebuild(setup, damage));
     if (typeof result !== 'string') return result;
-    if (isClone || nodeClock.monotonicMs() >= endMs) {
+    if (isClone || clock.monotonicMs() >= endMs) {
       const message = `${damage.message} (this server keeps its files and cannot repair itself: ${result})`;
       throw new KvraftError(damage.code, message, { cause: damage });
     }
     return false;
   };
-  return poll(attempt, { delayMs: RETRY_MS });
+  return poll(attempt, { delayMs: RETRY_MS, clock });
 }
 
 /** A copy of a running server's files is often inconsistent. This process is not listening, so only the original can respond. */

@@ -1,18 +1,16 @@
 import type { Clock, Timer } from '../../base/clock.ts';
-import type { FailureLog } from '../../common/failure-log.ts';
 import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
-import { SpareDescriptors } from '../host/spare-descriptors.ts';
+import type { SpareDescriptors } from '../host/spare-descriptors.ts';
 
 export const SELF_CHECK_EVERY_MS = 5_000;
 
 /** Repeats the tasks whose failure or recovery an idle member would not notice otherwise, until it is cancelled. */
 export function startSelfChecks(
   clock: Clock,
-  failures: FailureLog,
+  descriptors: Pick<SpareDescriptors, 'check' | 'release'>,
   { tls, secret }: ClusterKeys,
   onCheck?: () => void,
 ): Timer {
-  const descriptors = new SpareDescriptors(failures);
   let timer: Timer;
   const check = (): void => {
     timer = clock.setTimer(SELF_CHECK_EVERY_MS, check);

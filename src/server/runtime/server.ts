@@ -3,16 +3,15 @@ import type { FailureLog } from '../../common/failure-log.ts';
 import type { ExceptionLog } from '../../common/guard.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
-import type { Timer } from '../../base/clock.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
 import { MemoryAccount } from '../../common/memory-account.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
-import { nodeClock } from '../../base/node-clock.ts';
 import { Admission } from '../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../listeners/client-connection.ts';
 import { RpcService, type AcceptedConnection } from '../protocols/rpc/rpc-service.ts';
 import { Service } from '../service/service.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
-import type { TcpTransport, TcpTransportOptions } from '../../replication/net/tcp-transport.ts';
+import type { TcpTransportOptions } from '../../replication/net/tcp-transport.ts';
 import { whenCaughtUp } from '../../replication/replica/open/caught-up.ts';
 import {
   openPrimaryBackup,
@@ -34,10 +33,9 @@ import type { Divert } from '../listeners/socket-stream.ts';
 import type { Announcing, ServerAt } from '../members/announcing.ts';
 import type { SelfService } from '../members/joiner/configured-source.ts';
 import { historyOf, localOf, type LocalParts } from '../members/joiner/local.ts';
-import type { Local } from '../members/joiner/standing.ts';
+import { STANDING_FIELDS, type Local } from '../members/joiner/standing.ts';
 import type { Replication } from '../protocols/redis/replication.ts';
 import { Directory } from '../peers/directory.ts';
-import { Listeners } from '../ports/listeners.ts';
 import type { Snapshots } from '../protocols/redis/snapshots.ts';
 import { redisHost, type RedisHost } from '../ports/redis-host.ts';
 import type { RedisSettings } from '../ports/redis-settings.ts';
@@ -55,6 +53,7 @@ import { accountedBytes } from '../status/subsystems/memory.ts';
 import { Admin } from '../admin/admin.ts';
 import { statusesOf } from '../peers/admin-client.ts';
 import { startSelfChecks } from './self-checks.ts';
+import type { ClientPorts, PeerTransport, Platform } from './platform.ts';
 import { Opening } from './opening.ts';
 import { dataSetup } from './data-setup.ts';
 import { DirectLoad } from './direct-load.ts';
@@ -111,6 +110,8 @@ export interface ServerSetup {
   readonly isRedisOnly?: true;
   /** Whether the process is about to stop. The server still serves, but closes HTTP connections after each response. */
   readonly isDraining?: () => boolean;
+  /** Default: this machine. */
+  readonly platform?: Platform | undefined;
   /** Called on a fatal error, after which the server acknowledges nothing more. The process (or worker) must exit. */
   readonly onFatal: (error: Error) => void;
 }
@@ -118,6 +119,7 @@ export interface ServerSetup {
 /** The setup with the TLS files and secret loaded. A server can be opened with it more than once. */
 export interface OpenSetup extends ServerSetup, IntegritySetup {
   readonly logger: FailureLog;
+  readonly platform: Platform;
   /** With `rebuild`: the description of the damage that this rebuild repairs. */
   readonly repairs?: string;
   /** With `rebuild`: delete the old data, because it takes the space that the server needs to catch up. */
@@ -196,7 +198,7 @@ const directoryOf = (setup: OpenSetup, addressBook: AddressBook | null): Directo
   new Directory({
     config: setup.record?.afterDataLoss ?? setup.config,
     keys: setup,
-    clock: nodeClock,
+    clock: setup.platform.clock,
     addressBook,
   });
 
@@ -213,10 +215,10 @@ interface PreparedParts {
   readonly legacyScope: LegacyScope | undefined;
 }
 
-function openEngine(owner: OpenSetup, { known, opened }: PreparedParts, transport: TcpTransport): OpenEngine {
+function openEngine(owner: OpenSetup, { known, opened }: PreparedParts, transport: PeerTransport): OpenEngine {
   const { config, record, tls } = owner;
   // A member that is missing could have the data.
-  const needsAll = record?.isFoundedOnce === true && !isFirstStart(record, tls, nodeClock.wallMs());
+  const needsAll = record?.isFoundedOnce === true && !isFirstStart(record, tls, owner.platform.clock.wallMs());
   const options = needsAll ? { ...config.replica, foundingWaitMs: Infinity } : config.replica;
   const setup = {
     ...dataSetup(owner),
@@ -232,9 +234,10 @@ function openEngine(owner: OpenSetup, { known, opened }: PreparedParts, transpor
 export class Server implements OpenServer {
   readonly admin: Admin;
   readonly #setup: OpenSetup;
+  readonly #clock: Clock;
   readonly #own: ServerConfig;
   readonly #lock: DirectoryLock;
-  readonly #transport: TcpTransport;
+  readonly #transport: PeerTransport;
   readonly #open: OpenEngine;
   readonly #directory: Directory;
   readonly #integrity: Integrity;
@@ -244,7 +247,7 @@ export class Server implements OpenServer {
   readonly #rpc: RpcService;
   readonly #service: Service;
   readonly #clockCheck: ClockCheck;
-  readonly #listeners: Listeners;
+  readonly #listeners: ClientPorts;
   readonly #opening: Opening;
   readonly #parts: ServerParts;
   /** In-process connections, which belong to no listener. */
@@ -262,8 +265,9 @@ export class Server implements OpenServer {
   /** Once a recovered cluster has replaced this server's cluster, `waiting` no longer changes. */
   #isSuperseded = false;
 
-  constructor(setup: OpenSetup, parts: PreparedParts, lock: DirectoryLock, transport: TcpTransport) {
-    const startedMs = nodeClock.monotonicMs();
+  constructor(setup: OpenSetup, parts: PreparedParts, lock: DirectoryLock, transport: PeerTransport) {
+    const clock = (this.#clock = setup.platform.clock);
+    const startedMs = clock.monotonicMs();
     const { own, exceptions, legacyScope } = parts;
     const { config, serverId, logger, tls } = setup;
     this.#setup = setup;
@@ -273,13 +277,13 @@ export class Server implements OpenServer {
     this.#transport = transport;
     this.#open = openEngine(setup, parts, transport);
     const { replica, machine } = this.#open;
-    const progress = new ProgressMarker(parts.dataDirectory, nodeClock);
+    const progress = new ProgressMarker(parts.dataDirectory, clock);
     replica.onProgress = () => progress.mark();
-    if (tls) replica.fitness.acceptsClients = () => nodeClock.wallMs() < (tls.expiresAtMs ?? Infinity);
+    if (tls) replica.fitness.acceptsClients = () => clock.wallMs() < (tls.expiresAtMs ?? Infinity);
     const addressBook = addressBookOf(this.#open);
     const directory = directoryOf(setup, addressBook);
     this.#directory = directory;
-    const opening = new Opening(setup, { replica, machine, directory });
+    const opening = new Opening(setup, { replica, machine, directory, clock });
     this.#opening = opening;
     const onQuarantine = (): void => this.#listeners.setRemoved(true);
     this.#integrity = new Integrity(setup, { ...this.#open, directory, onQuarantine });
@@ -289,9 +293,9 @@ export class Server implements OpenServer {
     const onException = exceptions.report;
     machine.redis.onException = exceptions.reportRedis;
     const memory = new MemoryAccount(config.memory.clientBytes);
-    const admission = new Admission({ clock: nodeClock, connectionsMax, memory, onFull, onException });
-    this.#audit = config.audit && new AuditLog(config.audit, nodeClock, logger);
-    this.#passwords = new PasswordThread(nodeClock, logger);
+    const admission = new Admission({ clock, connectionsMax, memory, onFull, onException });
+    this.#audit = config.audit && new AuditLog(config.audit, clock, logger);
+    this.#passwords = new PasswordThread(clock, logger);
     const service = new Service({
       whyClosed: (protocol) => this.#whyClosedTo(protocol),
       keepsAuthentication: opening.keepsAuthentication,
@@ -301,14 +305,14 @@ export class Server implements OpenServer {
       passwordProtocol: setup.isRedisOnly && 'redis',
       memory,
       fileSettings: config.fileSettings,
-      clock: nodeClock,
+      clock,
     });
     this.#service = service;
-    this.#clockCheck = new ClockCheck(nodeClock, replica);
+    this.#clockCheck = new ClockCheck(clock, replica);
     this.#rpc = new RpcService({
       service,
       engine: replica,
-      clock: nodeClock,
+      clock,
       admission,
       serverId,
       servers: () => directory.withClientPorts.map(rpcAddress),
@@ -319,11 +323,11 @@ export class Server implements OpenServer {
         members: membersOf(config, directory.servers),
       }),
     });
-    const keys = new KeyStore({ ...setup, host: own.hostname, nowMs: () => nodeClock.wallMs() });
+    const keys = new KeyStore({ ...setup, host: own.hostname, nowMs: () => clock.wallMs() });
     service.settings.onSizesChange = () => this.#rpc.sendNotices();
     this.admin = new Admin({
       ...this.#open,
-      clock: nodeClock,
+      clock,
       engine: config.engine,
       serverId,
       dataDirectory: parts.dataDirectory,
@@ -338,20 +342,21 @@ export class Server implements OpenServer {
       watches: service.watch,
       keys,
       record: setup.record,
-      changeAccess: (change) => changeAccess(service, change, nodeClock.monotonicMs() + OWN_CHANGE_MS_MAX),
+      changeAccess: (change) => changeAccess(service, change, clock.monotonicMs() + OWN_CHANGE_MS_MAX),
       onRecover: setup.onRecover,
       snapshots: () => this.#snapshots,
       replication: () => this.#replication,
       redisSurvey: () => this.#listeners.redisSurvey,
       survivor: () => describeRunningSurvivor(this.#open, replica.node, parts.attempt),
-      ...{ history: () => this.history(), status: () => this.status() },
+      status: () => this.status(),
+      standing: () => ({ ...statusOf(this.#parts, STANDING_FIELDS), ...this.history() }),
       integrity: this.#integrity,
     });
-    this.#listeners = new Listeners({
+    this.#listeners = setup.platform.newPorts({
       config,
       directory,
       own,
-      clock: nodeClock,
+      clock,
       logger,
       admission,
       service,
@@ -370,7 +375,7 @@ export class Server implements OpenServer {
     this.#parts = {
       ...setup,
       ...this.#open,
-      ...{ clock: nodeClock, startedMs, stateFileBytesMax: mappedFileBytesMax() },
+      ...{ clock, startedMs, stateFileBytesMax: mappedFileBytesMax() },
       ...{ exceptions, transport, admission, service, keys, opening, directory },
       server: this,
       audit: this.#audit,
@@ -384,12 +389,12 @@ export class Server implements OpenServer {
   }
 
   #startChecks(known: KnownAddresses | null, keys: KeyStore): Timer {
-    const { config, serverId, logger } = this.#setup;
+    const { config, serverId, logger, platform } = this.#setup;
     const { admission } = this.#parts;
     const reads = new ReadSharing(this.#open.machine.keyUses, (server, message) =>
       this.admin.ask(server, message),
     );
-    return startSelfChecks(nodeClock, logger, this.#setup, () => {
+    return startSelfChecks(this.#clock, platform.holdDescriptors(logger), this.#setup, () => {
       known?.save();
       this.#service.gate.tokenUses.tick();
       reads.send(this.#directory.servers.flatMap(({ id }) => (id === serverId ? [] : [id])));
@@ -434,6 +439,7 @@ export class Server implements OpenServer {
       processId: this.admin.processId,
       addressBook,
       keys: this.#setup,
+      clock: this.#clock,
       // The peers learn this server's new address when they connect.
       onFound: () => this.#reconnect(),
     });
@@ -463,7 +469,7 @@ export class Server implements OpenServer {
         'the cluster secret keeps no server out, because clusterSecretRequired is false: only servers that are not installed yet need that',
       );
     if (!this.#setup.isRedisOnly)
-      this.#cancelStartupLog = whenCaughtUp({ replica, isBlank: this.isBlank, clock: nodeClock }, () =>
+      this.#cancelStartupLog = whenCaughtUp({ replica, isBlank: this.isBlank, clock: this.#clock }, () =>
         logReach(logger, this.#reach),
       );
     if (this.#setup.isRedisOnly || this.#own.listeners.some(({ protocol }) => protocol === 'redis'))
@@ -641,7 +647,8 @@ export class Server implements OpenServer {
 
   history(): ReturnType<Announcing['history']> {
     const { replica } = this.#open;
-    return isRaft(replica) ? historyOf(replica) : {};
+    // The store is about to be closed.
+    return isRaft(replica) && !this.#isStopping ? historyOf(replica) : {};
   }
 
   candidates(): ServerAt[] {
@@ -661,7 +668,7 @@ export class Server implements OpenServer {
   }
 
   redisHost(): RedisHost {
-    return redisHost({ ...this.#open, service: this.#service, clock: nodeClock });
+    return redisHost({ ...this.#open, service: this.#service, clock: this.#clock });
   }
 
   directLoad(): DirectLoad {
@@ -692,7 +699,7 @@ export class Server implements OpenServer {
     this.#stopPeerTls?.();
     this.admin.diagnostics.stop();
     this.admin.space.stop();
-    await handOver(this.#open.replica);
+    await handOver(this.#open.replica, this.#clock);
     this.#isStopping = true;
     for (const connection of this.#accepted) connection.stop();
     await this.#listeners.stop();

@@ -1,11 +1,8 @@
-import { nodeClock } from '../../base/node-clock.ts';
 import { messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import { refuseMovedData } from '../members/moved-data.ts';
 import { REBUILD_OPTION } from '../../common/rebuild-option.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
-import { openClusterKeys } from '../security/cluster-secret.ts';
 import { checkConfigWarnings } from '../config/warnings.ts';
 import { otherServers } from '../config/addresses.ts';
 import { serverDirectory } from '../config/config.ts';
@@ -28,6 +25,7 @@ import { endpointsOf, ownConfig } from '../config/configured-address.ts';
 import { openServer } from './open-server.ts';
 import type { NewIncarnation } from '../members/join.ts';
 import type { OpenServer, OpenSetup, RunningServer, ServerSetup } from './server.ts';
+import { nodePlatform } from './platform.ts';
 import { applyUserSources } from './user-sources.ts';
 
 /** The limit on the hosts of unknown servers that are asked for their cluster. */
@@ -37,7 +35,7 @@ const STRANGERS_MAX = 64;
 async function firstIncarnation(setup: OpenSetup): Promise<NewIncarnation | undefined> {
   const { config, serverId, record, joins } = setup;
   if (joins !== undefined || record?.isFoundedOnce !== true || !record.exists) return joins;
-  if (Identity.exists(nodeVfs, serverDirectory(config, serverId))) return undefined;
+  if (Identity.exists(setup.platform.vfs, serverDirectory(config, serverId))) return undefined;
   const admission = await askToJoin({
     ...{
       serverId,
@@ -90,15 +88,16 @@ const delegate = (
  * its cluster.
  */
 export async function startServer(given: ServerSetup): Promise<RunningServer> {
-  const { serverId, onFatal } = given;
-  refuseMovedData(serverDirectory(given.config, serverId));
-  const record = given.config.engine === 'raft' ? new ClusterRecord(given.config, serverId) : null;
+  const { serverId, onFatal, platform = nodePlatform } = given;
+  const { clock, vfs } = platform;
+  refuseMovedData(serverDirectory(given.config, serverId), vfs);
+  const record = given.config.engine === 'raft' ? new ClusterRecord(given.config, serverId, vfs) : null;
   const config = record?.config ?? given.config;
-  const logger = FailureLog.of(given.logger, nodeClock);
-  checkConfigWarnings(config, serverDirectory(config, serverId), logger);
-  const keys = await openClusterKeys(config, logger);
+  const logger = FailureLog.of(given.logger, clock);
+  checkConfigWarnings(config, serverDirectory(config, serverId), logger, vfs);
+  const keys = await platform.openKeys(config, logger);
   const strangers = new Set<string>();
-  const setup = { ...given, ...keys, config, record, logger, onRecover, onRepairable, onStranger };
+  const setup = { ...given, ...keys, platform, config, record, logger, onRecover, onRepairable, onStranger };
   /** Settles when the server has been opened again. Null while it is running. */
   let reopening: Promise<void> | null = null;
   let isRunning = false;
@@ -128,7 +127,7 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
   const restart: ConfiguredParts['restart'] = (incarnation, isStillSafe) =>
     reopen(() => {
       const isSafe = isStillSafe(server.local());
-      if (isSafe && !server.isBlank) moveAside(serverDirectory(config, serverId), logger);
+      if (isSafe && !server.isBlank) moveAside(serverDirectory(config, serverId), logger, vfs);
       return openServer({ ...setup, rebuild: false }, isSafe ? incarnation : null);
     });
 
@@ -178,6 +177,7 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
     ...{ ask, logger, restart, onRemoved, selfService: given.selfService },
     search: record?.isFoundedOnce === true ? searchWith(record) : undefined,
     others: () => server.others,
+    timeline: () => server.history().timeline,
     local() {
       if (reopening !== null) return null;
       server.whenLeaderless(() => joiner?.hurry());
@@ -186,7 +186,7 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
   });
   // `redis-server` runs the joiner itself, because it also changes the server's id.
   const joiner =
-    config.engine === 'raft' && given.isRedisOnly !== true ? new Joiner(nodeClock, ask, source) : null;
+    config.engine === 'raft' && given.isRedisOnly !== true ? new Joiner(clock, ask, source) : null;
   joiner?.hurry(FIRST_CHECK_MS);
   const running = delegate(() => server, {
     serveRedis: (...parts) => server.serveRedis(...(redis = parts)),

@@ -27,6 +27,7 @@ import { adminRequests } from '../admin/requests.ts';
 import { openClusterKeys } from '../security/cluster-secret.ts';
 import { peersOf } from '../peers/directory.ts';
 import { closeMember, listen } from './lifecycle.ts';
+import { SpareDescriptors } from '../host/spare-descriptors.ts';
 import { startSelfChecks } from './self-checks.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { serverPortWarnings } from '../security/reach.ts';
@@ -155,7 +156,7 @@ async function rebuild(config: ClusterConfig, keys: ClusterKeys, data: MonitorSe
     throw invalid(message);
   }
   const addresses = others.map((monitor) => monitorAddress(monitor, keys));
-  return prepareRebuild(directory, { serverId, foundingServers: servers, prng }, addresses, logger);
+  return prepareRebuild(directory, { serverId, foundingServers: servers, prng }, addresses, { logger });
 }
 
 async function startAt(view: FirstView, data: MonitorSetup): Promise<void> {
@@ -194,7 +195,7 @@ function running(
   failures: FailureLog,
 ): OpenMonitor {
   const { tls } = keys;
-  const selfChecks = startSelfChecks(nodeClock, failures, keys);
+  const selfChecks = startSelfChecks(nodeClock, new SpareDescriptors(failures), keys);
   const startedMs = nodeClock.monotonicMs();
   return {
     member: replica.node.id,

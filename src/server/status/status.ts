@@ -103,14 +103,15 @@ export type Observation = Responses<ServerStatus>;
 
 const FIELDS = new Map(SUBSYSTEMS.flatMap(({ fields }) => Object.entries<Field<unknown>>(fields)));
 
-export function statusOf(parts: ServerParts): ServerStatus {
+/** Reads only the fields with these `names`, or all. */
+export function statusOf<Name extends keyof ServerStatus>(parts: ServerParts, names?: readonly Name[]): Pick<ServerStatus, Name> {
   const current = parts.replica.status();
   const status: Record<string, unknown> = {};
-  for (const [name, field] of FIELDS) {
-    const value = field.read(parts, current);
+  for (const name of names ?? FIELDS.keys()) {
+    const value = FIELDS.get(name)?.read(parts, current);
     if (value !== undefined) status[name] = value;
   }
-  return status as unknown as ServerStatus;
+  return status as Pick<ServerStatus, Name>;
 }
 
 export type Viewer = Pick<Principal, 'enforcedPermissions'>;

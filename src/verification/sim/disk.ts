@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Prng } from '../../base/prng.ts';
-import type { Done, Vfs, VfsFile } from '../../replication/wal/vfs.ts';
+import { replaceFileOn, type Done, type Vfs, type VfsFile } from '../../replication/wal/vfs.ts';
 import { DiskFile, SECTOR_BYTES, readerOf, type SectorFate } from './disk-file.ts';
 
 /** The fault settings of a simulated disk. They can be changed at any time. */
@@ -91,6 +91,7 @@ interface PendingWrite {
 }
 
 const directoryOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
+const isWithin = (path: string, directory: string): boolean => `${path}/`.startsWith(`${directory}/`);
 const notFound = (path: string): Error => Object.assign(new Error(`ENOENT: ${path}`), { code: 'ENOENT' });
 
 /** An error caused by an injected disk fault. */
@@ -250,7 +251,7 @@ export class SimDisk {
       file.fill(bytes);
       this.#names.set(path, file);
       this.#durableNames.set(path, file);
-      this.#directories.add(directoryOf(path));
+      this.#makeDirectory(directoryOf(path));
     }
   }
 
@@ -358,6 +359,25 @@ export class SimDisk {
     });
   }
 
+  #makeDirectory(path: string): void {
+    for (let each = path; each !== ''; each = directoryOf(each)) this.#directories.add(each);
+  }
+
+  /** Moves a directory, or without `to`, removes it. Like its creation, this is durable at once. */
+  #moveDirectory(from: string, to: string | null): void {
+    const directories = [...this.#directories].filter((path) => isWithin(path, from));
+    for (const path of directories) {
+      this.#syncDirectory(path);
+      this.#directories.delete(path);
+      if (to !== null) this.#directories.add(to + path.slice(from.length));
+    }
+    for (const names of [this.#names, this.#durableNames])
+      for (const [path, file] of [...names].filter(([each]) => isWithin(each, from))) {
+        names.delete(path);
+        if (to !== null) names.set(to + path.slice(from.length), file);
+      }
+  }
+
   #createPreallocated(
     mount: number,
     path: string,
@@ -394,19 +414,19 @@ export class SimDisk {
       lookUp(path);
       this.#change(directoryOf(path), `remove ${path}`, (names) => names.delete(path));
     };
-    return {
+    const namesIn = (path: string, all: Iterable<string>): string[] => {
+      alive();
+      if (!this.#directories.has(path)) throw notFound(path);
+      const names = [...all].filter((name) => name !== '' && directoryOf(name) === path);
+      return names.map((name) => name.slice(path.length + 1)).sort();
+    };
+    const vfs: Vfs = {
       makeDirectory: (path) => {
         alive();
-        const parts = path.split('/');
-        for (let count = 1; count <= parts.length; count++)
-          this.#directories.add(parts.slice(0, count).join('/'));
+        this.#makeDirectory(path);
       },
-      list: (path) => {
-        alive();
-        if (!this.#directories.has(path)) throw notFound(path);
-        const names = [...this.#names.keys()].filter((name) => directoryOf(name) === path);
-        return names.map((name) => name.slice(path.length + 1)).sort();
-      },
+      list: (path) => namesIn(path, this.#names.keys()),
+      entries: (path) => namesIn(path, [...this.#names.keys(), ...this.#directories]),
       exists: (path) => {
         alive();
         return this.#names.has(path) || this.#directories.has(path);
@@ -426,8 +446,13 @@ export class SimDisk {
       },
       readFile,
       openReader: (path) => readerOf(readFile(path)),
+      replace: (path, text) => {
+        replaceFileOn(vfs, path, text);
+        vfs.syncDirectory(directoryOf(path));
+      },
       rename: (from, to) => {
         this.onBlockingChange();
+        if (this.#directories.has(from)) return this.#moveDirectory(from, to);
         const file = lookUp(from);
         this.#change(directoryOf(to), `rename ${from} to ${to}`, (names) => {
           names.delete(from);
@@ -435,6 +460,12 @@ export class SimDisk {
         });
       },
       remove,
+      removeAll: (path) => {
+        alive();
+        const files = [...this.#names.keys()].filter((name) => isWithin(name, path));
+        while (files.length > 0) remove(files.splice(this.#prng.below(files.length), 1)[0] ?? '');
+        if (this.#directories.has(path)) this.#moveDirectory(path, null);
+      },
       detach: (path) => {
         remove(path);
         return (done) =>
@@ -464,6 +495,7 @@ export class SimDisk {
         close: () => undefined,
       }),
     };
+    return vfs;
   }
 
   #handle(mount: number, file: DiskFile): VfsFile {

@@ -2,10 +2,9 @@
 import type { Logger } from '../../../base/logger.ts';
 import { messageOf } from '../../../common/errors.ts';
 import type { RedisFiles } from '../../../server/members/replicaof/changed-files.ts';
-import { fileToLoad } from '../redis-files.ts';
 import type { Translation } from '../translate.ts';
 import type { Volume } from '../volume.ts';
-import { digestOf, laterChanges, positionOf, type Position } from './position.ts';
+import type { Position } from './position.ts';
 import { isCache } from './replica-config.ts';
 
 /** For a server that has checked or loaded its files by itself. */
@@ -22,13 +21,14 @@ export async function memberFiles(
   logger: Logger,
 ): Promise<RedisFiles> {
   const { directory, files: names, choices, replication } = translation;
+  const { clock, reader } = volume.machine;
   const comparison = await volume.compare(names);
   const isPrimary = replication.primary === null && volume.member.stage === 'member';
-  const file = (): Promise<string | null> => fileToLoad(directory, names, choices, logger);
+  const file = (): Promise<string | null> => reader.fileToLoad(directory, names, choices, logger);
   const position = async (): Promise<Position | null> => {
     const path = await file();
-    const digest = path === null ? undefined : await digestOf(path, Date.now());
-    return positionOf(path, directory, names, digest);
+    const digest = path === null ? undefined : await reader.digestOf(path, clock.wallMs());
+    return reader.positionOf(path, directory, names, digest);
   };
   const dismiss = async (isChosen: boolean): Promise<void> => {
     const unreadable = (error: unknown): object => {
@@ -51,7 +51,7 @@ export async function memberFiles(
     changed: isDispensable ? [] : changed,
     differenceFrom: (loaded) =>
       volume.withTemporaryFiles(async () =>
-        laterChanges({ file: await file(), directory, names }, loaded as Position | null),
+        reader.laterChanges({ file: await file(), directory, names }, loaded as Position | null),
       ),
     dismiss,
     choose: () => void (volume.choice = comparison.choices.redis),

@@ -3,7 +3,7 @@ import { trimWord } from '../../../common/input/words.ts';
 import { limits } from '../../../common/limits.ts';
 import type { Environment } from '../../../server/config/fields.ts';
 import type { ReplicaConfig } from '../../../server/members/replicaof/local-member.ts';
-import { REPLICAS_VARIABLE, replicaWait } from '../../../server/members/replicaof/replica-wait.ts';
+import { REPLICAS_VARIABLE, replicaWait, type WaitSigns } from '../../../server/members/replicaof/replica-wait.ts';
 import type { ConfiguredUsers } from '../configured-users.ts';
 import { invalid } from '../syntax.ts';
 import type { Translation } from '../translate.ts';
@@ -29,23 +29,23 @@ export function replicaCount(environment: Environment): number | null {
 export function replicaConfigOf(
   translation: Translation,
   users: ConfiguredUsers,
-  isReachable: boolean,
+  { isReachable, environment, startMs }: Pick<WaitSigns, 'isReachable' | 'startMs'> & { readonly environment: Environment },
 ): ReplicaConfig {
   const { primary, priority, replicasMin, user, password, announcedHost, announcedPort } =
     translation.replication;
-  const replicas = replicaCount(process.env);
+  const replicas = replicaCount(environment);
   const signs = [
     user,
     password,
     announcedHost,
     announcedPort,
-    ...MODE_VARIABLES.map((name) => process.env[name]),
+    ...MODE_VARIABLES.map((name) => environment[name]),
   ];
   // With a count or `min-replicas-to-write`, the server knows what it is waiting for.
   const expectsReplicas = replicas === null && replicasMin === 0 && signs.some(Boolean);
   return {
     ...{ primary, replicasMin, isCache: isCache(translation), canVote: priority !== 0 },
-    wait: replicaWait({ isReachable, expectsReplicas, replicas: replicas ?? 0, startMs: performance.now() }),
+    wait: replicaWait({ isReachable, expectsReplicas, replicas: replicas ?? 0, startMs }),
     needsPassword: !users.wasDefaultOpen,
     settings: settingsReportOf(translation, users),
     endpointsAt: (host) => endpointsAt(host, translation),

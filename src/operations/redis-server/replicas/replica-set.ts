@@ -1,7 +1,6 @@
 /** Connects the joiner of one run to its Redis ports, and applies the server's settings to the cluster (docs/adr/0083-replicaof-joins-a-cluster.md). */
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
 import { withoutMapping } from '../../../base/loopback.ts';
-import { nodeClock } from '../../../base/node-clock.ts';
 import { poll } from '../../../base/retry.ts';
 import { invalid, messageOf } from '../../../common/errors.ts';
 import { supports } from '../../../common/releases.ts';
@@ -27,7 +26,7 @@ import { differences, isEdited, isUnanimous } from './shared-config.ts';
 const SETTINGS_EVERY_MS = 1_000;
 const HANDING_OVER = { delayMs: 50, timeoutMs: 3_000 } as const;
 
-export interface ReplicaSetParts extends Omit<MemberParts, 'clock' | 'isOpen'> {
+export interface ReplicaSetParts extends Omit<MemberParts, 'isOpen'> {
   readonly server: RunningServer;
   readonly translation: Translation;
   readonly configured: ConfiguredUsers;
@@ -53,7 +52,7 @@ export class ReplicaSet implements Replication {
       translation.replication;
     this.#parts = parts;
     const isOpen = (): boolean => needsNoPassword(configured, server.access);
-    const source = (this.#source = new ReplicaSource({ ...parts, clock: nodeClock, isOpen }));
+    const source = (this.#source = new ReplicaSource({ ...parts, isOpen }));
     this.delay = new Promise((resolve) => {
       source.onChange = () => {
         if (!source.isDelaying) resolve(void (this.delay = null));
@@ -130,7 +129,7 @@ export class ReplicaSet implements Replication {
 
   /** `configure` gives the cluster this server's users and settings. It is null if they are applied already. */
   start(configure: (() => Promise<void>) | null): void {
-    const options = { delayMs: SETTINGS_EVERY_MS, signal: this.#ended.signal, ref: false };
+    const options = { delayMs: SETTINGS_EVERY_MS, signal: this.#ended.signal, ref: false, clock: this.#parts.clock };
     this.#source.start();
     this.#source.contacts.onPrimary = (settings) => this.#compareSettings(settings);
     if (configure !== null) poll(() => this.#configure(configure), options).catch(() => undefined);
@@ -150,7 +149,7 @@ export class ReplicaSet implements Replication {
       if (hasLeader === true) await member.enlist().catch(() => false);
       return false;
     };
-    if (member.record.stage === 'member' && !member.isOver) await poll(isDone, HANDING_OVER);
+    if (member.record.stage === 'member' && !member.isOver) await poll(isDone, { ...HANDING_OVER, clock: this.#parts.clock });
   }
 
   stop(): void {

@@ -87,7 +87,7 @@ export async function askToJoin(application: Application): Promise<Admission | n
 
   /** Another server can have chosen the same id. */
   async function ignoreIfTaken(error: unknown): Promise<false> {
-    const now = application.serverId === null ? ((await ask({ ask: 'status' })) as PeerStatus | null) : null;
+    const now = application.serverId === null ? ((await ask({ ask: 'standing' })) as PeerStatus | null) : null;
     if (now?.places?.some(({ id }) => id === serverId) === true) return false;
     throw error;
   }
@@ -110,7 +110,7 @@ async function memberWithLeader(application: Application): Promise<{ ask: Ask; s
   let isRunning = false;
   const askAt = async (address: Endpoint): Promise<{ ask: Ask; status: PeerStatus }> => {
     const ask: Ask = (request) => application.ask(address, request);
-    const status = (await ask({ ask: 'status' }).catch((error: unknown) => {
+    const status = (await ask({ ask: 'standing' }).catch((error: unknown) => {
       reasons.push(`${addressText(address)} (${messageOf(error)})`);
       return null;
     })) as PeerStatus | null;

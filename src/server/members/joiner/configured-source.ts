@@ -38,6 +38,7 @@ export interface Search {
 export interface ConfiguredParts {
   /** Null while the server is restarting. */
   readonly local: () => Local | null;
+  readonly timeline: Source['timeline'];
   /** All known and candidate addresses of the other members. */
   readonly others: () => readonly Endpoint[];
   readonly ask: AskPeer;
@@ -57,10 +58,12 @@ const isBlank = ({ acknowledged, lastWrite }: Holdings): boolean =>
 
 export class ConfiguredSource implements Source {
   readonly permissions: Permissions;
+  readonly timeline: Source['timeline'];
   readonly #parts: ConfiguredParts;
 
   constructor(parts: ConfiguredParts) {
     this.#parts = parts;
+    this.timeline = parts.timeline;
     const rebuilds = parts.selfService !== undefined;
     this.permissions = { rejoins: rebuilds || parts.search !== undefined, rebuilds };
   }

@@ -7,7 +7,7 @@
 import { isSameEndpoints } from '../../../replication/net/server-address.ts';
 import { serverOf } from '../../../replication/raft/types.ts';
 import { isLaterIncarnation } from '../../../replication/replica/members/membership.ts';
-import { holds } from '../../../replication/replica/members/timeline.ts';
+import { contradicts, holds } from '../../../replication/replica/members/timeline.ts';
 import { hasCluster, type Answer, type Local, type Roster, type Standing } from './standing.ts';
 
 /** What the source of a server's settings allows. */
@@ -28,7 +28,7 @@ export type Conflict =
   | 'removed'
   /** A recovery or a load has replaced its cluster. */
   | 'superseded'
-  /** Its cluster has continued from an older copy of the data. */
+  /** Its history differs from its cluster's, because one of them has continued from an older copy of the data. */
   | 'diverged'
   /** Its source leads to another cluster, which also has data. */
   | 'other-cluster'
@@ -37,7 +37,7 @@ export type Conflict =
   | 'lost-majority';
 
 export type Decision =
-  /** It continues in its cluster. A `rival` belongs to another one, although both have been configured as one. */
+  /** It continues in its cluster. A `rival` belongs to another one, or to another history, although both have been configured as one. */
   | { readonly step: 'stay'; readonly rival?: Answer | undefined }
   /** It becomes the only member of a new cluster, with the data that it has. */
   | { readonly step: 'found' }
@@ -81,12 +81,16 @@ export function decide(own: Local, answers: readonly Answer[], permissions: Perm
     whenSuperseded(own, answers, permissions) ??
     whenExcluded(own, fellows, permissions) ??
     whenVolumesAreLost(own, fellows, answers, permissions) ??
-    besideStrangers(own, strangers, permissions)
+    besideOthers(own, strangers, fellows, permissions)
   );
 }
 
 const replaces = (other: Standing, clusterId: string): boolean =>
   other.clusterId !== clusterId && other.replaces.includes(clusterId);
+
+/** Whether two servers of one cluster have different histories. */
+export const isFork = (own: Pick<Standing, 'timeline'>, { timeline }: Standing): boolean =>
+  own.timeline !== undefined && timeline !== undefined && contradicts(own.timeline, timeline);
 
 function withoutData(own: Local, answers: readonly Answer[], { rejoins }: Permissions): Decision {
   if (own.hasChangedFiles === true) return refuse('changed-files');
@@ -140,12 +144,12 @@ function whenExcluded(own: Local, fellows: readonly Answer[], { rebuilds }: Perm
       !(leader.roster.areReplicated && leader.roster.entries.some(({ id }) => id === own.serverId));
     return rebuilds && (isForgotten || isReplaced) ? rebuild('unused', leader) : null;
   }
-  const contradicts = ({ timeline }: Answer): boolean =>
+  const lacksWrites = ({ timeline }: Answer): boolean =>
     timeline !== undefined && holds(timeline, own.acknowledged) === false;
   // A server that is behind this one may not know of this one's addition yet, which can also be among its pending entries.
   const indexMin = own.appliedIndex + Number(own.hasPendingEntries);
-  const informed = led.find((each) => each.roster.appliedIndex >= indexMin && !contradicts(each));
-  if (informed === undefined) return leader !== undefined && contradicts(leader) ? diverged(leader) : null;
+  const informed = led.find((each) => each.roster.appliedIndex >= indexMin && !lacksWrites(each));
+  if (informed === undefined) return leader !== undefined && isFork(own, leader) ? diverged(leader) : null;
   // Where the timeline says nothing, Raft's guarantee is the proof. That does not cover a sole voter, which can be an older copy.
   const isProven =
     isEmpty(own) ||
@@ -172,7 +176,9 @@ function whenVolumesAreLost(
   const found = [...occupants.values()].filter((each) => each !== undefined);
   const isCache = [own, ...found].every((each) => each.isCache === true);
   const rival = found.find((each) => hasCluster(each) && !each.isUnused);
-  if (rival !== undefined) return isCache ? rebuild('cache', rival) : refuse('other-cluster', rival);
+  // Two caches without a leader would otherwise yield to each other.
+  const yields = isCache && (rival?.hasLeader === true || own.clusterId < (rival?.clusterId ?? ''));
+  if (rival !== undefined) return yields ? rebuild('cache', rival) : refuse('other-cluster', rival);
   // Each of two voters has every acknowledged write, and no third server can have got a vote without both.
   const hasAllWrites = others.length === 1 && own.electorates.every((voters) => voters.length === 2);
   const isHarmless = isCache || hasAllWrites || (isEmpty(own) && fellows.length === 0);
@@ -196,7 +202,7 @@ function outranks({ logEnd: own, serverId }: Local, { logEnd, serverId: otherId 
 }
 
 /** A cluster with a quorum keeps serving, even if another server claims its addresses. */
-function besideStrangers(own: Local, strangers: readonly Answer[], { followsOnly }: Permissions): Decision {
+function besideOthers(own: Local, strangers: readonly Answer[], fellows: readonly Answer[], { followsOnly }: Permissions): Decision {
   // Two recoveries of one cluster can know of each other only through a third server.
   const isSibling = ({ clusterId, replaces }: Answer): boolean =>
     !own.replaces.includes(clusterId) && replaces.some((id) => own.replaces.includes(id));
@@ -211,6 +217,10 @@ function besideStrangers(own: Local, strangers: readonly Answer[], { followsOnly
   const source = rivals.find(({ isSource }) => isSource);
   const isStranded = own.hasLeader !== true && source !== undefined;
   if (isStranded || (own.stage === 'alone' && followsOnly === true)) return refuse('other-cluster', source);
+  // The peers do not compare their histories with a server that they have removed, or replaced under another id.
+  const forks = fellows.filter((each) => own.hasLeader === true && each.hasLeader === true && isFork(own, each));
+  const larger = own.hasSoleVoter === true ? forks.find((each) => each.hasSoleVoter === false) : undefined;
+  if (larger !== undefined) return refuse('diverged', larger);
   if (own.hasChangedFiles === true) return refuse('changed-files');
-  return { step: 'stay', rival: source ?? rivals[0] };
+  return { step: 'stay', rival: source ?? rivals[0] ?? forks[0] };
 }

@@ -26,6 +26,8 @@ export interface Source {
   readonly permissions: Permissions;
   /** Null while the server is restarting. */
   local(): Local | null;
+  /** Unlike `local`, this reads the store. */
+  timeline(): Local['timeline'];
   /** The peer ports to ask now. */
   addresses(own: Local): readonly Endpoint[];
   /** See `Answer.isSource`. */
@@ -102,11 +104,13 @@ export class Joiner {
     if (this.#hadLeader && own.hasLeader !== true) this.hurry();
     this.#hadLeader = own.hasLeader === true;
     const answers = this.answers(own).map(({ answer }) => answer);
-    const decision = decide(own, answers, source.permissions);
+    const hasFellow = answers.some(({ clusterId }) => clusterId === own.clusterId);
+    const whole = hasFellow ? { ...own, timeline: source.timeline() } : own;
+    const decision = decide(whole, answers, source.permissions);
     source.report(decision, own);
     if (this.#isActing) return;
     const isStillSafe = ({ isUnused, hasPendingEntries, acknowledged, lastWrite }: Holdings): boolean =>
-      decide({ ...own, isUnused, hasPendingEntries, acknowledged, lastWrite }, answers, source.permissions)
+      decide({ ...whole, isUnused, hasPendingEntries, acknowledged, lastWrite }, answers, source.permissions)
         .step === 'rebuild';
     if (decision.step === 'join') void this.#act(() => source.join(decision.inviter));
     else if (decision.step === 'rebuild') void this.#act(() => source.rebuild(decision, isStillSafe));

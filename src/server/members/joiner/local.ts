@@ -49,6 +49,7 @@ export function localOf(
     isUnused: writeCount === 0,
     keys: keyCount,
     hasLeader: replica.leaderServer() !== null,
+    hasSoleVoter: conf.voters.length === 1 && conf.votersOutgoing.length <= 1,
     isLeader: replica.isLeader,
     lastWrite: changedTerm == null ? logEnd : { term: changedTerm, index: changedIndex },
     electorates: [conf.voters, conf.votersOutgoing].flatMap((each) =>

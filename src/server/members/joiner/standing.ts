@@ -23,6 +23,7 @@ export interface Standing {
   /** Whether it has never held a key. */
   readonly isUnused: boolean;
   readonly hasLeader?: boolean | undefined;
+  readonly hasSoleVoter?: boolean | undefined;
   readonly timeline?: Timeline | undefined;
   readonly logEnd?: LogPosition | undefined;
   /** The address that it announces. */
@@ -87,13 +88,13 @@ export interface Local
   readonly hasChangedFiles?: boolean;
 }
 
+export const STANDING_FIELDS = [
+  ...(['id', 'clusterId', 'formerClusterIds', 'leaderId', 'voters', 'learners', 'members'] as const),
+  ...(['lastApplied', 'places', 'arePlacesReplicated', 'closed', 'awaitsRestore'] as const),
+];
+
 /** The response to the peer request `standing`. Other kinds of members, and servers of release 6, respond with their status. */
-export type PeerStatus = Pick<
-  ServerStatus,
-  'id' | 'clusterId' | 'formerClusterIds' | 'leaderId' | 'voters' | 'learners' | 'members' | 'lastApplied'
-> &
-  Partial<Pick<ServerStatus, 'places' | 'arePlacesReplicated' | 'closed' | 'awaitsRestore'>> &
-  Pick<Standing, 'timeline' | 'logEnd'>;
+export type PeerStatus = Pick<ServerStatus, (typeof STANDING_FIELDS)[number]> & Pick<Standing, 'timeline' | 'logEnd'>;
 
 /** Whether a server's cluster has been opened to applications. */
 export const isInUse = (status: Pick<PeerStatus, 'clusterId' | 'closed' | 'awaitsRestore'>): boolean =>

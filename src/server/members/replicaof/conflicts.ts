@@ -8,6 +8,8 @@ export type Described = Pick<Settlement, 'cause' | 'remedy' | 'gives'>;
 
 const HERE = "in this server's container or directory";
 
+const FORKED = 'have different histories, because one of them has continued from an older copy of the data';
+
 const settledBy = (gives: Described['gives'], cause: string, effect: string): Described => ({
   cause,
   remedy: `to ${effect}, run kvraft settle ${HERE}`,
@@ -49,6 +51,11 @@ export function describeConflict(decision: Decision, own: Local, files: string):
       gives: null,
     };
   }
+  if (decision.step === 'stay' && rival?.clusterId === own.clusterId) {
+    const cause = `this server and ${other} ${FORKED}`;
+    if (rival.hasSoleVoter === own.hasSoleVoter) return eitherWay(cause);
+    return { cause, remedy: 'run kvraft settle beside that server', gives: null };
+  }
   if (decision.step === 'stay') {
     const cause = `${other} belongs to another cluster`;
     if (rival?.isSource === true) return eitherWay(cause);
@@ -68,7 +75,7 @@ export function describeConflict(decision: Decision, own: Local, files: string):
       );
     case 'diverged':
       return giveWay(
-        "this server's cluster has continued from an older copy, which lacks writes that this server has",
+        own.hasLeader === true ? `this server and its cluster ${FORKED}` : "this server's cluster has continued from an older copy, which lacks writes that this server has",
       );
     case 'other-cluster':
       return eitherWay(`this server has data of its own, and ${other} belongs to another cluster`);

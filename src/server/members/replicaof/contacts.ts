@@ -3,9 +3,9 @@ import { KvraftError, messageOf } from '../../../common/errors.ts';
 import { addressText } from '../../../replication/net/tcp-sockets.ts';
 import type { Endpoint } from '../../protocols/redis/cluster-view.ts';
 import type { ServerAt } from '../announcing.ts';
-import { isEmpty } from '../joiner/decide.ts';
+import { isEmpty, isFork } from '../joiner/decide.ts';
 import { keyOf, type Joiner } from '../joiner/joiner.ts';
-import type { Local } from '../joiner/standing.ts';
+import type { Local, Standing } from '../joiner/standing.ts';
 import type { Contact, LocalMember } from './local-member.ts';
 import type { Description, Introduction } from './messages.ts';
 
@@ -82,7 +82,7 @@ export class Contacts {
 
   /** Takes note of a server that has contacted this one, or its primary. */
   hear(standing: Introduction, ageMs: number, how: 'caller' | 'relayed'): void {
-    const { at, serverId: id, clusterId, stage } = standing;
+    const { at, serverId: id, stage } = standing;
     const address = { host: at.host, port: at.logPort };
     const own = this.#member.local;
     if (keyOf(address) === keyOf({ host: this.#member.endpoints.host, port: this.#member.endpoints.logPort }))
@@ -92,8 +92,12 @@ export class Contacts {
       { address, isSource: false, isCaller: how === 'caller', ...standing },
       ageMs,
     );
-    if (clusterId === own.clusterId && stage === 'member' && !own.connected.includes(id))
+    if (stage === 'member' && !own.connected.includes(id) && this.#isFellow(standing, own))
       this.#learn([{ id, ...at }]);
+  }
+
+  #isFellow(other: Standing, { clusterId }: Local): boolean {
+    return other.clusterId === clusterId && !isFork(this.#member.parts.server.history(), other);
   }
 
   /** Only a name is certain to belong to a member: its address can be another service's by now. */
@@ -152,7 +156,7 @@ export class Contacts {
     this.#joiner.hear(keyOf(target), { address: { host, port }, isSource: isPrimary, expected, ...standing });
     if (isPrimary) this.primary = other;
     for (const each of callers) this.hear(each.standing, each.ageMs, 'relayed');
-    if (standing.clusterId === own.clusterId) this.#stay(target, other);
+    if (this.#isFellow(standing, own)) this.#stay(target, other);
     this.#joiner.check();
     const hasData = own.stage !== 'alone' && !(own.isUnused && (own.hasLeader === true || isEmpty(own)));
     const isOwnAddress = expected !== undefined && standing.clusterId !== own.clusterId;

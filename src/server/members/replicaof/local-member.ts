@@ -112,11 +112,11 @@ export class LocalMember {
   }
 
   get introduction(): Introduction {
-    const { stage, serverId, clusterId, replaces, discards, isUnused, hasLeader, isCache, invitedTo, keys } =
+    const { stage, serverId, clusterId, replaces, discards, isUnused, hasLeader, isCache, invitedTo, keys, hasSoleVoter } =
       this.local;
     return {
       at: this.endpoints,
-      keys,
+      ...{ keys, hasSoleVoter },
       ...{ stage, serverId, clusterId, replaces, discards, isUnused, hasLeader, isCache, invitedTo },
       ...this.parts.server.history(),
     };

@@ -69,6 +69,7 @@ const isIntroduction = (value: Partial<Introduction> | null): boolean =>
   [value.isUnused, value.hasLeader, value.isCache].every(isFlag) &&
   isEndpoints(value.at) &&
   isPosition(value.logEnd) &&
+  (value.hasSoleVoter === undefined || isFlag(value.hasSoleVoter)) &&
   (value.keys === undefined || Number.isSafeInteger(value.keys)) &&
   (value.invitedTo === undefined || isText(value.invitedTo)) &&
   (value.timeline === undefined || parseTimeline(value.timeline) !== null);

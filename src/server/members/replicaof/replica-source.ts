@@ -143,6 +143,10 @@ export class ReplicaSource implements Source {
     return { hasChangedFiles, ...own };
   }
 
+  timeline(): Local['timeline'] {
+    return this.#parts.server.history().timeline;
+  }
+
   addresses(own: Local): readonly Endpoint[] {
     const isSettled =
       own.stage === 'alone' || own.stage === 'waiting' || (own.hasLeader === true && own.doubt === null);
@@ -159,12 +163,14 @@ export class ReplicaSource implements Source {
   }
 
   report(decision: Decision, own: Local): void {
-    const { config, logger } = this.#parts;
+    const { config, clock, logger } = this.#parts;
     this.#decision = decision;
-    const isInvited = own.stage === 'waiting' && config.primary === null && this.#obstacle !== '';
+    const isOverdue = clock.monotonicMs() - this.#startedMs > OUTAGE_MS;
+    const obstacle = this.#obstacle || (isOverdue && own.stage === 'waiting' ? this.#whyWaiting : '');
+    const isInvited = own.stage === 'waiting' && config.primary === null && obstacle !== '';
     this.#conflict =
       describeConflict(decision, own, this.#filesText) ??
-      (isInvited ? describeInvitation(this.#obstacle) : null);
+      (isInvited ? describeInvitation(obstacle) : null);
     const conflict = this.#conflict === null ? '' : textOf(this.#conflict);
     if (conflict === '' || isInvited) logger.succeeded('conflict');
     else logger.failed('conflict', conflict);

@@ -27,7 +27,8 @@ test('a load that a crash has undone does not discard the cluster at a later rec
   recordDiscard(primary.volume);
   world.start(primary);
   await world.pass(2_000);
-  await world.outcomeOf(primary.recover(), 2_000);
-  assert.equal(primary.source?.member.local.replaces.length, 1);
-  assert.deepEqual(primary.source.member.local.discards, []);
+  await world.outcomeOf(primary.run!.server.recover(), 2_000);
+  await world.pass(1_000);
+  assert.equal(primary.volume.member.replaces.length, 1);
+  assert.deepEqual(primary.volume.member.discards, []);
 });

@@ -1,26 +1,34 @@
-/** A container of `redis-server` and its volume. Its process runs the steps of `serve-redis.ts` and `server-run.ts`. */
+/** A container of `redis-server` and its volume. Its process runs the production start, without the users and the saves. */
+import { join } from 'node:path';
 import type { Logger } from '#dist/base/logger.js';
 import { createPrng, type Prng } from '#dist/base/prng.js';
+import { pause, poll } from '#dist/base/retry.js';
 import { FailureLog } from '#dist/common/failure-log.js';
 import { RELEASE } from '#dist/common/releases.js';
+import { ConfiguredUsers } from '#dist/operations/redis-server/configured-users.js';
+import { recordLoad } from '#dist/operations/redis-server/first-load.js';
+import { startMember, startRuns, type Launcher, type MemberSetup, type Run } from '#dist/operations/redis-server/member-start.js';
+import { endpointsAt } from '#dist/operations/redis-server/replicas/own-address.js';
+import { replicaConfigOf } from '#dist/operations/redis-server/replicas/replica-config.js';
+import { translate, type Translation } from '#dist/operations/redis-server/translate.js';
+import { Volume } from '#dist/operations/redis-server/volume.js';
 import { randomHex } from '#dist/replication/replica/members/identity.js';
+import { readTextOn, type Vfs } from '#dist/replication/wal/vfs.js';
 import type { Contact, ReplicaConfig, ReplicaNetwork } from '#dist/server/members/replicaof/local-member.js';
-import { prepareVolume, recordDiscard } from '#dist/server/members/replicaof/member-record.js';
-import { parseRequest } from '#dist/server/members/replicaof/messages.js';
-import { ReplicaSource } from '#dist/server/members/replicaof/replica-source.js';
-import { replicaWait } from '#dist/server/members/replicaof/replica-wait.js';
+import { askPeerWith } from '#dist/server/peers/admin-client.js';
+import { startServer } from '#dist/server/runtime/start-server.js';
+import { LOADING } from '#dist/server/status/subsystems/access.js';
 import { SimDisk } from '#dist/verification/sim/disk.js';
 import { SimProcess } from '#dist/verification/sim/process.js';
 import type { Scheduler } from '#dist/verification/sim/scheduler.js';
 import type { Machine, Network } from './network.ts';
-import { askPeer, Server, type Host, type ServerSetup } from './server.ts';
-import { SimVolume } from './volume.ts';
+import { DIRECTORY, dumpOn, readerOn, type Dump } from './redis-files.ts';
+import { configOf, LOG_PORT, platformOf, secretOf, type Host, type Server } from './server.ts';
 
-const PORT = 6379;
 /** Replaces `ROLLOUT_MS`, which would only make a run longer. */
 export const ROLLOUT_MS = 15_000;
-/** The longest time from the admission of a command to its proposal. A stop waits for it. */
-export const QUEUE_MS_MAX = 20;
+
+const DATA = /\/kvraft\/server-\d+(\/(log|state))?$/;
 
 /** The settings that all containers of a deployment have. */
 export interface Settings {
@@ -65,6 +73,20 @@ export interface Surroundings {
 /** The bytes by which a write is recognized on a disk. */
 export const markOf = (write: number): string => `<write ${write}>`;
 
+interface Process extends Host {
+  readonly logger: FailureLog;
+}
+
+const translations = new Map<string, Translation>();
+
+function translationOf(directives: string): Translation {
+  const make = (): Translation => ({
+    ...translate(directives.split(' ').map((word) => word.replace('""', '')), '/', true),
+    directory: DIRECTORY,
+  });
+  return translations.get(directives) ?? translations.set(directives, make()).get(directives)!;
+}
+
 export class Container implements Machine {
   readonly name: string;
   readonly deployment: Deployment;
@@ -72,18 +94,16 @@ export class Container implements Machine {
   ip: string | null = null;
   side = 0;
   /** Null while no process is running. */
-  host: Host | null = null;
+  host: Process | null = null;
   /** These remain while the process restarts its server. */
   server: Server | null = null;
-  source: ReplicaSource | null = null;
+  run: Run | null = null;
   /** When the process has started. */
   startedMs = 0;
   /** The last error in the log, until the server has a leader. */
   lastError = '';
   readonly #world: Surroundings;
-  #setup: ServerSetup | null = null;
-  /** The stops and starts of the server, which run one after another. */
-  #steps = Promise.resolve();
+  #started: Promise<Run> | null = null;
   #isStopping = false;
 
   constructor(world: Surroundings, deployment: Deployment, name: string) {
@@ -111,22 +131,45 @@ export class Container implements Machine {
     return this.deployment.containers[0] === this;
   }
 
-  get volume(): SimVolume {
-    return this.host?.volume ?? new SimVolume(this.disk.peek());
+  get volume(): Volume {
+    return this.host?.volume ?? this.#volumeOn(this.disk.peek());
+  }
+
+  /** The data that the next start would use, or null during a first load. */
+  get dataDirectory(): string | null {
+    const { volume, singleFile, member } = this.volume;
+    const vfs = this.disk.peek();
+    const marks = ['loading', 'replacing'].map((name) => join(singleFile, '..', name));
+    const text = marks.filter((path) => vfs.exists(path)).map((path) => readTextOn(vfs, path))[0];
+    if (text === '') return null;
+    const earlier = text && join(volume, (JSON.parse(text) as { path: string }).path);
+    return earlier !== undefined && vfs.exists(earlier) ? earlier : join(volume, `server-${member.serverId}`);
+  }
+
+  get dump(): Dump | null {
+    return dumpOn(this.disk.peek());
+  }
+
+  /** Redis's files, unless the server has loaded or dismissed them, or is the replica of a cache. */
+  get changedDump(): Dump | null {
+    const { dump, volume } = this;
+    const isSynced = !volume.has('loading') && volume.record.files.some(({ hash }) => hash === dump?.hash);
+    const isDispensable = this.deployment.settings.isCache && !this.isPrimary;
+    return isSynced || isDispensable ? null : dump;
   }
 
   /** The server, if it neither refuses nor delays data commands. */
   get serving(): Server | null {
-    const { server, source } = this;
-    return server?.isOpen === true && source?.isDelaying === false && source.refusal === '' ? server : null;
+    const { server } = this;
+    return server?.isOpen === true && server.replication?.delay === null && server.replication.refusal === '' ? server : null;
   }
 
   /** What an operator can read in its replies, its status and its log. */
   get messages(): string {
     if (this.host === null || this.server?.isOpen !== true) return '';
-    if (this.server.open.replica.leaderServer() !== null) this.lastError = '';
+    if (this.server.hasLeader) this.lastError = '';
     const conflict = this.host.logger.current.find(({ task }) => task === 'conflict')?.cause;
-    return [this.source?.refusal, conflict, this.lastError].filter(Boolean).join('\n');
+    return [this.server.replication?.refusal, conflict, this.lastError].filter(Boolean).join('\n');
   }
 
   start(): void {
@@ -139,17 +182,29 @@ export class Container implements Machine {
         if (process.alive) world.fail(error);
       }
     });
-    const vfs = this.disk.mount();
-    const volume = new SimVolume(vfs);
-    volume.onGiveUp = () => world.onGiveUp(this);
     const logger = FailureLog.of(this.#logger(process), process.clock);
-    const host = (this.host = { machine: this, process, network: world.network, vfs, volume, logger });
+    const vfs = this.#watched(this.disk.mount());
+    const host: Process = (this.host = {
+      ...{ machine: this, process, network: world.network, vfs, logger },
+      volume: this.#volumeOn(vfs, process),
+      onServer: (server) => {
+        this.lastError = '';
+        if (process.alive) this.server = server;
+      },
+      onClosing: () => world.onClosing(this),
+      onContact: (request) => request.startsWith('{"ask":"claim"') && world.onClaim(this),
+    });
     this.startedMs = world.scheduler.nowMs;
-    this.#steps = Promise.resolve();
     this.#isStopping = false;
     world.log(this, `starts at ${this.ip}`);
-    void this.#then(() => this.#startRun(host));
-    void this.#repairWhenSafe();
+    const fail = (error: unknown): void => (process.alive ? world.fail(error) : undefined);
+    const start = async (): Promise<Run> => {
+      const run = await startRuns((restart) => this.#startRun(host, restart, fail), fail);
+      if (process.alive) this.run = run;
+      run.open().catch(fail);
+      return run;
+    };
+    (this.#started = start()).catch(fail);
   }
 
   kill(how: 'signal' | 'power'): void {
@@ -158,7 +213,7 @@ export class Container implements Machine {
     this.#world.onCrash(this);
     process.crash();
     if (how === 'signal') this.server?.transport.close(() => undefined);
-    this.host = this.server = this.source = null;
+    this.host = this.server = this.run = null;
     if (how === 'signal') return this.disk.crashProcess();
     this.disk.losePower();
     this.#world.onPowerLoss();
@@ -168,42 +223,21 @@ export class Container implements Machine {
   stop(): void {
     if (this.host === null || this.#isStopping) return;
     this.#isStopping = true;
-    void this.#then(async () => {
-      await this.#stopRun();
-      this.host?.process.crash();
-      this.host = this.server = this.source = null;
-    });
-  }
-
-  /** Opens the server again as the only member of a new cluster. */
-  recover(): Promise<void> {
-    return this.#reopen('recover');
-  }
-
-  async #repairWhenSafe(): Promise<void> {
-    const { host, server } = this;
-    host?.process.after(1_000, () => void this.#repairWhenSafe());
-    const change = server?.isOpen === true ? await server.repair() : null;
-    if (change !== null && server === this.server) await this.#reopen(change);
-  }
-
-  #reopen(change: 'recover' | (() => void)): Promise<void> {
-    const [setup, server] = [this.#setup!, this.server!];
-    if (this.#isStopping || !server.isOpen || this.source?.member.isOver !== false) return Promise.resolve();
-    return this.#then(async () => {
-      if (server.isStopped) return;
-      await server.stop(QUEUE_MS_MAX);
-      setup.logger.forget();
-      this.lastError = '';
-      if (change !== 'recover') change();
-      this.server = await Server.open(setup, change === 'recover');
-      this.server.isServing = true;
-    });
+    const { process } = this.host;
+    const stop = async (run: Run): Promise<void> => {
+      await run.leave('SIGTERM');
+      await run.stop();
+      if (!process.alive) return;
+      process.crash();
+      this.host = this.server = this.run = null;
+    };
+    this.#started!.then(stop).catch((error: unknown) => process.alive && this.#world.fail(error));
   }
 
   /** Writes through the service, without the checks of the Redis port. */
   write(server: Server, writes: readonly number[], done: (isAcknowledged: boolean) => void): void {
-    const { service, process } = server;
+    const { process } = server;
+    const { service } = server.context;
     const ops = writes.map(
       (write) =>
         ({
@@ -224,119 +258,117 @@ export class Container implements Machine {
     );
   }
 
-  #then(step: () => Promise<void>): Promise<void> {
-    const { process } = this.host!;
-    const run = async (): Promise<void> => (process.alive ? step() : undefined);
-    return (this.#steps = this.#steps.then(run).catch((error: unknown) => {
-      if (process.alive) this.#world.fail(error);
-    }));
+  #volumeOn(vfs: Vfs, { clock } = new SimProcess(this.#world.scheduler, { rate: 1, wallOffsetMs: 0 }, () => undefined)): Volume {
+    return new Volume(DIRECTORY, { clock, vfs, reader: readerOn(vfs) });
   }
 
-  async #stopRun(): Promise<void> {
-    const { host, server, source } = this;
-    source?.stop();
-    await server?.stop(QUEUE_MS_MAX);
-    host?.logger.forget();
-  }
-
-  async #startRun(host: Host): Promise<void> {
-    const { process, volume, logger } = host;
-    const config = this.#config();
-    const sleep = (ms: number) => new Promise<void>((resolve) => process.after(ms, resolve));
-    this.lastError = '';
-    if (!this.isPrimary) volume.discardLoad();
-    prepareVolume(volume, !this.isPrimary, logger);
-    if (volume.stored.secret === '') volume.update({ secret: randomHex(this.#world.prng, 1) });
-    const { stage } = volume.member;
-    const isMember = stage === 'member' || stage === 'joining';
-    const isPrimary = this.isPrimary && (stage === 'alone' || stage === 'member');
-    const loads = isPrimary && volume.planLoad();
-    const files = volume.memberFiles(isPrimary, config.isCache);
-    const ip = volume.member.host === undefined ? null : this.ip;
-    await sleep(this.#world.prng.below(100));
-    const setup: ServerSetup = (this.#setup = {
-      ...host,
-      announced: isMember ? config.endpointsAt(ip ?? 'localhost') : undefined,
-      onClosing: () => this.#world.onClosing(this),
-      answer: (text) => {
-        const request = parseRequest(text);
-        if (request.ask === 'claim') this.#world.onClaim(this);
-        return source.answers.answer(request, this.ip ?? '');
-      },
-    });
-    const first = await Server.open(setup, false);
-    let last = (this.server = first);
-    const current = (): Server => (last = this.#setup === setup ? (this.server ?? last) : last);
-    const source: ReplicaSource = (this.source = new ReplicaSource({
-      ...{ config, volume, logger, clock: process.clock, host: ip, isOpen: () => false },
-      files: loads ? { ...files, changed: [] } : files,
-      server: {
-        local: () => current().local(),
-        history: () => current().history(),
-        candidates: () => current().candidates(),
-        announce: (endpoints) => current().announce(endpoints),
-        suggest: (addresses) => current().suggest(addresses),
-        recover: async () => {
-          const before = current();
-          await this.recover();
-          if (process.alive && current() !== before) this.#world.onHealed(this);
-        },
-      },
-      network: this.#network(host, current),
-      secrets: () => ({ secret: volume.stored.secret, token: '' }),
-      restart: (change) => {
-        if (this.#isStopping || !process.alive) return;
-        void this.#then(async () => {
-          await this.#stopRun();
-          await change();
-          await this.#startRun(host);
-        });
-      },
-    }));
-    if (!isMember || loads) while (first.open.machine.release < RELEASE) await sleep(20);
-    if (loads) await this.#load(first, volume);
-    first.isServing = true;
-    this.#world.onOpened(this);
-    source.start();
-  }
-
-  async #load(server: Server, volume: SimVolume): Promise<void> {
-    const { dump } = volume.stored;
-    if (dump !== null && dump.writes.length > 0)
-      while (!(await new Promise((resolve) => this.write(server, dump.writes, resolve))));
-    await new Promise((resolve) => server.open.store.whenDurable(resolve));
-    volume.update({ synced: dump?.stamp ?? null, loaded: dump });
-    recordDiscard(volume);
-    volume.update({ loading: undefined });
-  }
-
-  #config(): ReplicaConfig {
-    const { containers, settings } = this.deployment;
-    const { hasNames, hasSign, hasCount, replicasMin, isCache } = settings;
-    const expectsReplicas = !hasCount && replicasMin === 0 && (hasSign || hasNames);
-    const replicas = hasCount ? containers.length - 1 : 0;
-    const wait = replicaWait({ isReachable: true, expectsReplicas, replicas, startMs: 0 });
+  /** Reports each move or removal of the server's data, whatever code does it. */
+  #watched(vfs: Vfs): Vfs {
+    const check = (path: string): void => {
+      if (DATA.test(path) && vfs.exists(path) && `${path}/`.startsWith(`${this.dataDirectory}/`))
+        this.#world.onGiveUp(this);
+    };
     return {
-      ...{ isCache, replicasMin, canVote: true, needsPassword: true },
-      primary: this.isPrimary ? null : { host: containers[0]!.name, port: PORT },
-      wait: { ...wait, msMax: Math.min(wait.msMax, ROLLOUT_MS) },
-      settings: { isPrimary: this.isPrimary, digests: {} },
-      endpointsAt: (ip) => ({
-        host: hasNames ? this.name : ip === 'localhost' ? '127.0.0.1' : ip,
-        logPort: PORT,
-        clients: [`redis:${PORT}`],
-      }),
+      ...vfs,
+      rename: (from, to) => (check(from), vfs.rename(from, to)),
+      removeAll: (path) => (check(path), vfs.removeAll(path)),
     };
   }
 
-  #network(host: Host, current: () => Server): ReplicaNetwork {
+  async #startRun(host: Process, restart: MemberSetup['restart'], onFatal: (error: Error) => void): Promise<Run> {
+    const { process, volume, logger } = host;
+    const { clock } = process;
+    const translation = this.#translation;
+    const configured = new ConfiguredUsers(translation, volume);
+    const setup = { volume, translation, configured, logger, restart };
+    const member = await startMember(setup, this.#launcher(host, setup, onFatal));
+    const { server, replicas, plan, isMember } = member;
+    let phase: 'starting' | 'serving' | 'stopping' = 'starting';
+    const load = async (first: Server): Promise<void> => {
+      const { writes = [] } = this.dump ?? {};
+      const write = (): Promise<boolean> => new Promise((resolve) => this.write(first, writes, resolve));
+      await poll(async () => phase !== 'starting' || writes.length === 0 || write(), { clock, delayMs: 20 });
+      if (phase === 'starting') await new Promise((resolve) => first.parts.store.whenDurable(resolve));
+      if (phase === 'starting') await recordLoad(plan!, setup, server.version);
+    };
+    return {
+      server,
+      open: async () => {
+        const isReady = (): boolean => phase !== 'starting' || server.release === RELEASE;
+        if (!isMember || plan !== null) await poll(isReady, { clock, delayMs: 20 });
+        if (plan !== null) await load(this.server!);
+        if (phase !== 'starting') return;
+        phase = 'serving';
+        const settings = { ...translation, replication: replicas };
+        await server.serveRedis(settings as never, { isLoading: false } as never);
+        this.#world.onOpened(this);
+        replicas.start(null);
+      },
+      async leave() {
+        if (phase === 'serving') await replicas.handOverVote();
+      },
+      stop: () => ((phase = 'stopping'), member.stop(false)),
+    };
+  }
+
+  #launcher(host: Process, setup: MemberSetup, onFatal: (error: Error) => void): Launcher {
+    const { process, volume, vfs, logger } = host;
+    const { prng } = this.#world;
+    const platform = platformOf(host);
+    const whyClosed = (): string => (volume.member.stage === 'joining' ? LOADING : '');
+    const prepare: Launcher['prepare'] = async (announced) => {
+      vfs.makeDirectory(join(volume.singleFile, '..'));
+      for (const file of [volume.secretFile, volume.singleFile])
+        if (!vfs.exists(file)) vfs.replace(file, randomHex(prng, 4));
+      return async () => {
+        await pause(prng.below(100), process);
+        const { serverId, joins } = volume.member;
+        const server = await startServer({
+          ...{ config: configOf(volume), serverId, joins, announced, logger, onFatal, platform },
+          ...{ rebuild: false, isRedisOnly: true, users: [{ whyClosed }] },
+        });
+        const secrets = () => ({ secret: readTextOn(vfs, volume.secretFile), token: '' });
+        return { server, secrets, config: this.#config(setup), network: this.#network(host, platform.keys()) };
+      };
+    };
+    return {
+      prepare,
+      usesTls: false,
+      successorOf: () => this.ip!,
+      endpointsAt: (ip) => endpointsAt(ip, setup.translation),
+    };
+  }
+
+  get #translation(): Translation {
+    const { containers, settings } = this.deployment;
+    const { hasNames, hasSign, replicasMin, isCache } = settings;
+    const directives = [
+      `--requirepass secret --min-replicas-to-write ${replicasMin}`,
+      ...(this.isPrimary ? [] : [`--replicaof ${containers[0]!.name} 6379`]),
+      ...(hasSign || !this.isPrimary ? ['--masterauth secret'] : []),
+      ...(hasNames ? [`--replica-announce-ip ${this.name}`] : []),
+      ...(isCache ? ['--save ""'] : []),
+    ];
+    return translationOf(directives.join(' '));
+  }
+
+  #config({ translation, configured }: MemberSetup): ReplicaConfig {
+    const { containers, settings } = this.deployment;
+    const environment = settings.hasCount ? { KVRAFT_REPLICAS: `${containers.length - 1}` } : {};
+    const config = replicaConfigOf(translation, configured, { isReachable: true, environment, startMs: 0 });
+    return { ...config, wait: { ...config.wait, msMax: Math.min(config.wait.msMax, ROLLOUT_MS) } };
+  }
+
+  #network(host: Host, keys: Parameters<typeof askPeerWith>[0]): ReplicaNetwork {
     const { network } = host;
+    const askPeer: ReplicaNetwork['askPeer'] = (address, request, secret) =>
+      askPeerWith(secret === undefined ? keys : { ...keys, secret: secretOf(secret) })(address, request);
     return {
       connect: async (target) => {
         const port = await network.connect(host, target.host, 5_000);
-        const ask = (name: string, request: object): Promise<unknown> => {
+        const ask = async (name: string, request: object): Promise<unknown> => {
           const text = JSON.stringify({ ask: name, ...request });
-          return network.request(host, port, 5_000, () => port.answer(text));
+          return JSON.parse((await network.request(host, port, 5_000, () => port.answer(text))) as string);
         };
         return { localHost: this.ip ?? '', ask: ask as Contact['ask'], [Symbol.dispose]: () => undefined };
       },
@@ -345,14 +377,16 @@ export class Container implements Machine {
           () => null,
           () => 'no reply',
         ),
-      askPeer: (address, request, secret = current().secret) => askPeer(host, address.host, request, secret),
-      askSelf: (request) => current().answerPeer(request),
+      askPeer,
+      askSelf: (request) => askPeer({ host: 'localhost', port: LOG_PORT }, request),
     };
   }
 
   #logger(process: SimProcess): Logger {
     const say = (_fields: object, message: string): void => {
-      if (process.alive) this.#world.log(this, message);
+      if (!process.alive) return;
+      this.#world.log(this, message);
+      if (message.includes('has become the only voter')) this.#world.onHealed(this);
     };
     const error = (fields: object, message: string): void => {
       if (process.alive && !('task' in fields)) this.lastError = message;

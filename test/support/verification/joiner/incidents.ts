@@ -168,6 +168,35 @@ export const INCIDENTS = {
       await pause(operator);
     },
   },
+  formerVoter: {
+    name: 'a sole voter that returns from a copy after its cluster has grown and replaced it',
+    isRoutine: false,
+    canHappen: ({ containers }) => containers.length === 2,
+    async run(operator) {
+      const { world, containers } = operator;
+      const primary = containers[0]!;
+      operator.copy(primary);
+      operator.scaleUp();
+      await world.pass(6_000);
+      await operator.wipe(primary);
+      world.start(primary);
+      await world.pass(world.pick([3_000, 10_000]));
+      await operator.restore(primary);
+    },
+  },
+  load: {
+    name: "a load of Redis's files that power losses interrupt",
+    isRoutine: false,
+    async run(operator) {
+      const { world, containers } = operator;
+      await operator.runRedis(containers[0]!);
+      world.start(containers[0]!);
+      await world.pass(2_000);
+      world.crashChance = 0.05;
+      await operator.followAdvice();
+      await world.pass(2_000);
+    },
+  },
   strays: {
     name: 'a second deployment at the same addresses, with stray replicas of the first',
     isRoutine: false,

@@ -31,7 +31,7 @@ interface Sighting {
 /** A proof from a server's own cluster can be this old when the server acts on it. */
 const PROOF_MS_MAX = 5_000;
 
-const lineageOf = ({ clusterId, open }: Server): string[] => [clusterId, ...open.replica.formerClusterIds];
+const lineageOf = ({ clusterId, formerClusterIds }: Server): string[] => [clusterId, ...formerClusterIds];
 
 export class Ledger {
   readonly writes: Write[] = [];
@@ -60,17 +60,16 @@ export class Ledger {
   }
 
   /** The writes in a server's state. */
-  stateOf({ open }: Server): Set<number> {
-    return new Set(this.writes.flatMap(({ id }) => (open.machine.get(`${id}`) === undefined ? [] : id)));
+  stateOf({ parts }: Server): Set<number> {
+    return new Set(this.writes.flatMap(({ id }) => (parts.machine.get(`${id}`) === undefined ? [] : id)));
   }
 
   /** The writes in the state or the log of a volume. */
   dataOf(container: Container): Set<number> {
-    const { directory, stored } = container.volume;
+    const data = container.dataDirectory;
     const vfs = container.disk.peek();
     const found = new Set<number>();
-    if (stored.loading?.earlier === null) return found;
-    const data = stored.loading === undefined ? directory : `data-${stored.loading.earlier}`;
+    if (data === null) return found;
     for (const path of [`${data}/log`, `${data}/state`])
       for (const name of vfs.exists(path) ? vfs.list(path) : []) {
         const text = Buffer.from(vfs.readFile(`${path}/${name}`)).toString('latin1');
@@ -81,14 +80,14 @@ export class Ledger {
 
   /** Also those in Redis's files, unless the server has loaded or dismissed them. */
   heldBy(container: Container): Set<number> {
-    return new Set([...this.dataOf(container), ...(container.volume.changedDump?.writes ?? [])]);
+    return new Set([...this.dataOf(container), ...(container.changedDump?.writes ?? [])]);
   }
 
   /** Throws if a state has lost an acknowledged write. */
   observe(container: Container): void {
     const { server } = container;
-    if (server === null || server.isStopped || container.volume.stored.loading !== undefined) return;
-    const { index } = server.open.store.position;
+    if (server === null || server.isStopped || container.volume.has('loading')) return;
+    const { index } = server.parts.store.position;
     // It is replaying its log.
     if (index < (this.#states.get(container)?.index ?? 0)) return;
     const writes = this.stateOf(server);
@@ -103,7 +102,6 @@ export class Ledger {
       clusterId,
       replaces: lineageOf(server).slice(1),
       writes,
-
       index,
       atMs: this.#nowMs(),
     };

@@ -5,14 +5,16 @@ import { KvraftError } from '#dist/common/errors.js';
 import { reconnectDelayMs } from '#dist/replication/net/backoff.js';
 import { refusalOfHello, refusalOfWelcome, type PeerHello } from '#dist/replication/net/handshake.js';
 import { netLimits } from '#dist/replication/net/net-limits.js';
-import type { Peers } from '#dist/replication/net/tcp-transport.js';
+import { newCounters } from '#dist/replication/net/tcp-context.js';
+import type { Address } from '#dist/replication/net/tcp-sockets.js';
+import type { Peers, TcpTransportOptions } from '#dist/replication/net/tcp-transport.js';
 import type {
   PeerHistory,
   PeerMessage,
-  Transport,
   TransportHandler,
 } from '#dist/replication/net/transport.js';
 import { NO_MEMBER, serverOf, type MemberId } from '#dist/replication/raft/types.js';
+import type { PeerTransport } from '#dist/server/runtime/platform.js';
 import type { SimProcess } from '#dist/verification/sim/process.js';
 import { peerWireFormat } from '#dist/verification/sim/wire-format.js';
 
@@ -22,14 +24,9 @@ export interface Port {
   readonly process: SimProcess;
   readonly isOpen: boolean;
   /** Null unless the server accepts peers that have this secret. */
-  peerPort(secret: string): PeerPort | null;
+  peerPort(secret: Address['secret']): AddressTransport | null;
   /** Answers a request of `Exchanges`. */
-  answer(text: string): Promise<unknown>;
-}
-
-export interface PeerPort {
-  readonly transport: AddressTransport;
-  answerPeer(request: object): Promise<unknown>;
+  answer(text: string): Promise<string>;
 }
 
 export interface Machine {
@@ -133,22 +130,46 @@ interface Link {
 }
 
 /** Like `TcpTransport`, with its admission of peers, but with one channel and without the check for clones. */
-export class AddressTransport implements Transport {
+export class AddressTransport implements PeerTransport {
+  readonly counters = newCounters();
+  readonly dropped = new Map<number, number>();
+  readonly refusedClones = [];
+  readonly secret: Address['secret'];
   readonly #network: Network;
   readonly #own: Caller;
   readonly #serverId: number;
-  readonly #secret: string;
+  readonly #options: TcpTransportOptions;
   readonly #incoming = new Map<MemberId, Link>();
   #links: Link[] = [];
-  #peers: Peers = new Map();
+  #peers: Peers;
   #member: MemberId = NO_MEMBER;
   #handler: TransportHandler | null = null;
 
-  constructor(network: Network, own: Caller, serverId: number, secret: string) {
+  constructor(network: Network, own: Caller, options: TcpTransportOptions) {
     this.#network = network;
     this.#own = own;
-    this.#serverId = serverId;
-    this.#secret = secret;
+    this.#options = options;
+    this.#serverId = options.serverId;
+    this.#peers = options.peers;
+    this.secret = options.listen.secret;
+  }
+
+  listen(done: (error: null) => void): void {
+    done(null);
+  }
+
+  adopt(): void {}
+
+  accepts(secret: Address['secret']): boolean {
+    return secret?.current()[0]?.name === this.secret?.current()[0]?.name;
+  }
+
+  /** Answers an administrative request. */
+  answer(request: unknown): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      if (this.#handler === null) return reject(unreachable('refused'));
+      this.#options.onAdmin!(request, resolve, '', { fail: reject } as never);
+    });
   }
 
   start(handler: TransportHandler): void {
@@ -268,8 +289,8 @@ export class AddressTransport implements Transport {
       link.isLost = false;
       return fail();
     }
-    const remote = port.peerPort(this.#secret)?.transport;
-    if (remote === undefined || this.#handler === null) return fail();
+    const remote = port.peerPort(this.secret);
+    if (remote === null || this.#handler === null) return fail();
     const identity = this.#handler.identity();
     const hello = { identity, expectServer: link.serverId } as PeerHello;
     this.#member = identity.member;

@@ -1,6 +1,8 @@
 /** What an operator does to a deployment, and the commands that its messages name. */
 import { isAlone, objectionTo, type Peer } from '#dist/operations/recover/checks.js';
+import type { Survivor } from '#dist/server/recovery/survivor.js';
 import type { Container, Deployment } from './container.ts';
+import { writeDump, type Dump } from './redis-files.ts';
 import type { Server } from './server.ts';
 import type { World } from './world.ts';
 
@@ -68,12 +70,12 @@ export class Operator {
   runRedis(container: Container): Promise<void> {
     return this.#writeDump(container, 'run Redis', () => {
       const { ledger, prng } = this.world;
-      const before = container.volume.stored.dump?.writes ?? [];
-      if (prng.chance(0.3)) return before;
+      const before = container.dump?.writes ?? [];
+      if (prng.chance(0.3)) return { writes: before };
       const write = ledger.add(this.deployment, '');
       // The configuration of a cache says that its files do not matter.
       write.isAcknowledged = !this.deployment.settings.isCache;
-      return [...before, write.id];
+      return { writes: [...before, write.id] };
     });
   }
 
@@ -81,7 +83,7 @@ export class Operator {
   copyDump(container: Container, from = this.world.pick(this.containers)): Promise<void> {
     return this.#writeDump(container, 'copy a dump in', () => {
       const own = this.world.ledger.writes.filter(({ deployment }) => deployment === this.deployment);
-      return from.volume.stored.dump?.writes ?? own.slice(0, own.length / 2).map(({ id }) => id);
+      return from.dump ?? { writes: own.slice(0, own.length / 2).map(({ id }) => id) };
     });
   }
 
@@ -146,14 +148,15 @@ export class Operator {
 
   async #settle(container: Container): Promise<boolean> {
     const { world } = this;
-    const { source, server } = container;
-    if (source === null || server?.isOpen !== true) return false;
+    const { server } = container;
+    const source = server?.replication;
+    if (source == null || server?.isOpen !== true) return false;
     const found = await world.outcomeOf(source.settle({}), 0);
-    if (found?.gives == null || container.source !== source) return false;
+    if (found?.gives == null || container.server?.replication !== source) return false;
     const loadsFiles = found.canLoadFiles && world.prng.chance(0.5);
     this.#note(container, `kvraft settle gives up the ${loadsFiles ? 'cluster' : found.gives}`);
     if (loadsFiles) world.ledger.onChosenFiles(container, server);
-    else if (found.gives !== 'invitation') world.ledger.forfeit(container.volume.changedDump?.writes ?? []);
+    else if (found.gives !== 'invitation') world.ledger.forfeit(container.changedDump?.writes ?? []);
     if (found.gives === 'data') world.ledger.released.add(container);
     await world.outcomeOf(source.settle({ conflict: found.conflict, loadsFiles }), 0);
     return true;
@@ -164,13 +167,13 @@ export class Operator {
     const { server } = container;
     if (server?.isOpen !== true) return false;
     const ask = async (peer: Server): Promise<Peer> => {
-      const isServing = await peer.passesBarrier(1_000);
-      const survivor = peer.survivor();
-      return { ...peer.status(), commitIndex: survivor.commitIndex, isServing, survivor };
+      const isServing = (await peer.transport.answer({ ask: 'serving' })) as boolean;
+      const survivor = (await peer.transport.answer({ ask: 'survivor' })) as Survivor;
+      return { ...peer.context.status(), isServing, survivor };
     };
     const peers = await world.outcomeOf(Promise.all([server, ...server.others].map(ask)), 2_000);
     if (peers === undefined || !server.isOpen) return false;
-    const own = server.survivor();
+    const own = peers[0]!.survivor!;
     const objection =
       own.lastIndex === 0 || isAlone(own) ? 'no need' : objectionTo({ own, peers, monitors: [], silent: [] });
     if (objection !== null) {
@@ -182,17 +185,18 @@ export class Operator {
     }
     this.#note(container, 'kvraft recover');
     world.ledger.onRecovery(container, server);
-    await world.outcomeOf(container.recover(), 2_000);
+    await world.outcomeOf(container.run!.server.recover(), 2_000);
     return true;
   }
 
-  async #writeDump(container: Container, what: string, writes: () => readonly number[]): Promise<void> {
+  async #writeDump(container: Container, what: string, dump: () => Pick<Dump, 'writes'>): Promise<void> {
     await this.halt(container);
     const { member, isLoaded } = container.volume;
     // A server that has never had a replica settles this with --use-data, before the joiner runs.
     if (member.stage === 'alone' && isLoaded) return;
+    const stamp = `${++this.#stamp}`;
     await this.#changeVolume(container, 'files', what, () =>
-      container.volume.update({ dump: { stamp: ++this.#stamp, writes: writes() } }),
+      writeDump(container.disk.peek(), { hash: stamp, ...dump(), stamp }),
     );
   }
 

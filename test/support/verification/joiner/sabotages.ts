@@ -6,9 +6,10 @@ import { Joiner } from '#dist/server/members/joiner/joiner.js';
 import type { Answer, Local } from '#dist/server/members/joiner/standing.js';
 import { ChangedFiles } from '#dist/server/members/replicaof/changed-files.js';
 import { ReplicaSource } from '#dist/server/members/replicaof/replica-source.js';
+import { Server } from '#dist/server/runtime/server.js';
 import { all, patch, type Undo } from '../sim/sabotage/patch.ts';
 import { INCIDENTS } from './incidents.ts';
-import { OPTIONS, Server } from './server.ts';
+import { OPTIONS } from './server.ts';
 import type { Focus } from './simulation.ts';
 
 export interface Sabotage {
@@ -66,8 +67,8 @@ export const sabotages: readonly Sabotage[] = [
   {
     name: 'a young cluster with keys yields to a claim',
     apply: () =>
-      onLocal((own, { open }) =>
-        own.serverId === 0 && open.replica.logTime.nowMs() < 5_000
+      onLocal((own, server) =>
+        own.serverId === 0 && (server.status().uptimeMs ?? 0) < 5_000
           ? { ...own, isUnused: true, hasPendingEntries: false }
           : own,
       ),
@@ -120,7 +121,9 @@ export const sabotages: readonly Sabotage[] = [
   },
   {
     name: 'an empty primary does not wait',
-    apply: () => onDecision((source) => void (source.isDelaying = false)),
+    apply: () => onDecision((source) => {
+ source.isDelaying = false;
+ source.onChange(); }),
     failure: /the servers wait after/,
     focus: { ...PLAIN, hasSign: true, incident: INCIDENTS.emptyPrimary },
   },

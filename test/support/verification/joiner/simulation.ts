@@ -49,7 +49,7 @@ function isWhole({ containers }: Operator): boolean {
     ({ serving, messages }) =>
       serving !== null &&
       serving.clusterId === clusterId &&
-      serving.open.replica.leaderServer() !== null &&
+      serving.hasLeader &&
       messages === '',
   );
 }
@@ -57,14 +57,18 @@ function isWhole({ containers }: Operator): boolean {
 /** Returns an acknowledged write that is neither served nor reported, or an empty string. */
 function missingWrite({ world: { ledger }, deployment, containers }: Operator): string {
   const served = containers.flatMap(({ serving }) =>
-    serving?.open.replica.leaderServer() == null ? [] : [ledger.stateOf(serving)],
+    serving?.hasLeader !== true ? [] : [ledger.stateOf(serving)],
   );
   const owed = ledger
     .owedBy(deployment)
     .filter(({ id }) => served.length === 0 || served.some((each) => !each.has(id)));
   if (owed.length === 0) return '';
+  const namesCommand = ({ messages }: Container): boolean => /kvraft (settle|recover)|KVRAFT_REPLICAS/.test(messages);
+  // A server compares its Redis files only once it has found a cluster to join.
+  const isBlocked = ({ volume }: Container): boolean =>
+    volume.member.stage === 'waiting' && served.length === 0 && containers.some(namesCommand);
   const reported = containers
-    .filter(({ messages }) => /kvraft (settle|recover)|KVRAFT_REPLICAS/.test(messages))
+    .filter((each) => namesCommand(each) || isBlocked(each))
     .map((each) => ledger.heldBy(each));
   const missing = owed.find(({ id }) => !reported.some((each) => each.has(id)));
   return missing === undefined
@@ -75,7 +79,7 @@ function missingWrite({ world: { ledger }, deployment, containers }: Operator): 
 async function checkQuorum(operator: Operator, before: Local, voters: readonly Container[]): Promise<void> {
   const { world, touched, containers, deployment } = operator;
   const intact = voters.filter((each) => !touched.has(each));
-  const { electorates = [], clusterId } = intact[0]?.server?.local() ?? {};
+  const { electorates = [], clusterId } = intact[0]?.run?.server.local() ?? {};
   const isUnchanged =
     clusterId === before.clusterId && electorates.join(';') === before.electorates.join(';');
   const needed = Math.max(Math.floor(before.electorates[0]!.length / 2), deployment.settings.replicasMin) + 1;
@@ -121,7 +125,7 @@ function haveOneState({ world, containers }: Operator): Promise<boolean> {
 
 async function playRound(operator: Operator, incident: Incident, crashChance: number): Promise<void> {
   const { world, containers, deployment } = operator;
-  const before = containers[0]!.server?.local();
+  const before = containers[0]!.run?.server.local();
   const voters = containers.filter(
     ({ server }) => server && before?.electorates[0]?.includes(server.serverId),
   );
@@ -155,7 +159,7 @@ async function play(world: World, { size, incident: only, writeEveryMs, ...setti
       world.scheduler.schedule(world.prng.below(5_000), () =>
         neighbor.containers.forEach((each) => world.start(each)),
       );
-    const view = main.containers[0]!.server!.local();
+    const view = main.containers[0]!.run!.server.local();
     const possible = (only === undefined ? MIX : [only]).filter(
       ({ canHappen }) => canHappen?.(main, view) ?? true,
     );
@@ -185,7 +189,7 @@ export async function simulate(seed: number, focus: Focus = {}): Promise<Outcome
         members,
         hasLeader,
         doubt,
-      } = container.source?.member.local ?? {};
+      } = { ...container.run?.server.local(), stage: container.volume.member.stage };
       const state = JSON.stringify({
         stage,
         serverId,

@@ -2,10 +2,10 @@
 import { createPrng, type Prng } from '#dist/base/prng.js';
 import { SimFailure } from '#dist/verification/sim/failure.js';
 import { Scheduler } from '#dist/verification/sim/scheduler.js';
-import { Container, QUEUE_MS_MAX, type Deployment, type Settings, type Surroundings } from './container.ts';
+import { Container, type Deployment, type Settings, type Surroundings } from './container.ts';
 import { Ledger, type Write } from './ledger.ts';
 import { Network } from './network.ts';
-import type { Server } from './server.ts';
+import { QUEUE_MS_MAX, type Server } from './server.ts';
 
 /** Few enough that containers often get each other's. */
 const ADDRESSES = Array.from({ length: 12 }, (_, at) => `10.0.0.${at + 1}`);
@@ -196,7 +196,7 @@ export class World implements Surroundings {
   }
 
   onHealed({ server }: Container): void {
-    const replaced = server?.open.identity.recovery?.formerClusterId;
+    const replaced = server?.formerClusterIds.at(-1);
     if (server === null || replaced === undefined) return;
     this.count('a server recovers by itself');
     this.#healed.set(server.clusterId, { replaced, atMs: this.scheduler.nowMs });
@@ -227,7 +227,7 @@ export class World implements Surroundings {
     if (this.#used.has(clusterId)) return;
     this.#used.add(clusterId);
     const { deployment, volume } = container;
-    const isFounded = server.open.replica.formerClusterIds.length + volume.member.replaces.length === 0;
+    const isFounded = server.formerClusterIds.length + volume.member.replaces.length === 0;
     if (!deployment.settings.hasCount || !isFounded) return;
     const foundedMs = this.#foundedMs.get(clusterId) ?? 0;
     const isEarlier = (id: number): boolean => {
