@@ -35,7 +35,10 @@ export interface Attempt {
 type Check<T> = (attempts: number) => T | false | undefined | Promise<T | false | undefined>;
 
 /** Waits once. After 24.8 days, the limit of a timer, it resolves early. */
-export const pause = (delayMs: number, { signal, ref = true, clock = nodeClock }: Waiting = {}): Promise<void> =>
+export const pause = (
+  delayMs: number,
+  { signal, ref = true, clock = nodeClock }: Waiting = {},
+): Promise<void> =>
   clock === nodeClock
     ? sleep(timerDelay(Math.max(0, delayMs)), undefined, { signal, ref })
     : new Promise<void>((resolve) => clock.setTimer(delayMs, resolve)).then(() => signal?.throwIfAborted());

@@ -11,11 +11,7 @@ import { recordDiscard } from '../../server/members/replicaof/member-record.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
 import { OPERATOR } from '../config/layout.ts';
 import { spaceAdvice } from './load-space.ts';
-import {
-  entriesIn,
-  hashBesideLoad,
-  type Fingerprint,
-} from './redis-files.ts';
+import { entriesIn, hashBesideLoad, type Fingerprint } from './redis-files.ts';
 import { DigestBuilder, type Digest } from './replicas/content-digest.ts';
 import { archiveFiles } from './save-files.ts';
 import type { FileNames } from './settings.ts';
@@ -71,7 +67,7 @@ export async function planLoad(
 ): Promise<LoadPlan | null> {
   const { files: names, choices, directory } = translation;
   const { reader } = volume.machine;
-  if (volume.has('loading')) {
+  if (volume.hasIncompleteLoad) {
     logger.warn({}, 'the last load did not complete');
     volume.discardLoad();
   }

@@ -49,7 +49,7 @@ export async function startMember(setup: MemberSetup, launcher: Launcher): Promi
   const { clock } = volume.machine;
   volume.discardSave();
   const hasPrimary = translation.replication.primary !== null;
-  if (hasPrimary && volume.has('loading')) volume.discardLoad();
+  if (hasPrimary && volume.hasIncompleteLoad) volume.discardLoad();
   prepareVolume(volume, hasPrimary, logger);
   const { stage, host: earlier } = volume.member;
   const host = earlier === undefined ? null : launcher.successorOf(earlier);
@@ -111,7 +111,8 @@ export async function startRuns(
   onFatal: (error: Error) => void,
 ): Promise<Run> {
   let isStopping = false;
-  const fail = (error: unknown): void => onFatal(error instanceof Error ? error : new Error(messageOf(error)));
+  const fail = (error: unknown): void =>
+    onFatal(error instanceof Error ? error : new Error(messageOf(error)));
   /** Resolves when `run` is a started server again. */
   let restarted = Promise.resolve();
   const restart: MemberSetup['restart'] = (change) => {

@@ -140,7 +140,11 @@ export interface RunParts extends MemberSetup, Pick<ServerIncarnation, 'onFatal'
   readonly onShutdown: () => void;
 }
 
-function launcherOf(parts: RunParts, ports: PortSettings, whyClosed: (hasUsers: boolean) => string): Launcher {
+function launcherOf(
+  parts: RunParts,
+  ports: PortSettings,
+  whyClosed: (hasUsers: boolean) => string,
+): Launcher {
   const { volume, translation, configured, logger, onFatal } = parts;
   const credentials = credentialsOf(translation);
   const interfaces = (): NetworkInterfaceInfo[] =>
@@ -159,7 +163,11 @@ function launcherOf(parts: RunParts, ports: PortSettings, whyClosed: (hasUsers: 
       const isReachable = !isLocal(ports) && !(ports.isProtected && configured.wasDefaultOpen);
       return {
         server,
-        config: replicaConfigOf(translation, configured, { isReachable, environment: process.env, startMs: performance.now() }),
+        config: replicaConfigOf(translation, configured, {
+          isReachable,
+          environment: process.env,
+          startMs: performance.now(),
+        }),
         network: await networkOf(config, credentials, logger),
         secrets: () => ({
           secret: file === null ? text : readFileSync(file, 'utf8'),

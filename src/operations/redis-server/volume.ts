@@ -7,6 +7,7 @@
  *       replicas.json   the `MemberRecord`
  *       users.json      fingerprints of the users at the last start, ACL LOAD or ACL SAVE
  *       loading         exists until a load is complete, and has the `EarlierData` that the load replaces, if any
+ *       replacing       is that file while the earlier data moves away or back
  *       not-ready       exists while the Redis ports answer LOADING for a load, which lasts a little longer than `loading`
  *       unchanged       exists while the server is stopped, and its keys are those that Redis's files had at the last sync
  *       nosave          exists while the server is stopped by SHUTDOWN NOSAVE, which gives up the writes since the last sync
@@ -19,6 +20,7 @@ import { createHash } from 'node:crypto';
 import { basename, dirname, join, relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../../base/clock.ts';
+import { compactTime } from '../../base/compact-time.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { oneAtATime } from '../../base/one-at-a-time.ts';
 import { isMoved, refuseMovedData } from '../../server/members/moved-data.ts';
@@ -61,7 +63,7 @@ const LONE_SERVER: MemberRecord = { stage: 'alone', serverId: ALONE, replaces: [
 
 const STAGING = 'write-back';
 
-type Mark = 'loading' | 'not-ready' | 'unchanged' | 'nosave' | 'plain-acl';
+type Mark = 'loading' | 'replacing' | 'not-ready' | 'unchanged' | 'nosave' | 'plain-acl';
 
 /** What comes back if a load does not complete. */
 interface EarlierData {
@@ -161,7 +163,8 @@ export class Volume implements MemberVolume {
 
   /** Removes the data of a stopped server, and all that describes it. Returns its new path if it `keeps` the data. */
   clearData(keeps: boolean): string | null {
-    const path = keeps && this.#vfs.exists(this.#data) ? this.#moveData() : null;
+    const path = keeps && this.#vfs.exists(this.#data) ? this.#archivePath() : null;
+    if (path !== null) this.#move(this.#data, path);
     for (const each of [this.#data, this.#path('users.json')]) this.#vfs.removeAll(each);
     for (const mark of ['loading', 'unchanged', 'nosave'] as const) this.unmark(mark);
     this.#vfs.syncDirectory(this.volume);
@@ -182,9 +185,15 @@ export class Volume implements MemberVolume {
     return this.#vfs.exists(this.#data) && !this.has('loading') && this.#member.stage !== 'waiting';
   }
 
+  get hasIncompleteLoad(): boolean {
+    return this.has('loading') || this.has('replacing');
+  }
+
   /** Whether the data of a completed load is missing. Redis's files then lack the writes since the last sync. */
   get hasLostData(): boolean {
-    return !this.#vfs.exists(this.#data) && !this.has('loading') && this.#vfs.exists(this.#path('redis.json'));
+    return (
+      !this.#vfs.exists(this.#data) && !this.hasIncompleteLoad && this.#vfs.exists(this.#path('redis.json'))
+    );
   }
 
   /** Without a readable record, all of Redis's files count as changed. */
@@ -272,7 +281,7 @@ export class Volume implements MemberVolume {
   /** Creates a directory for replaced data. */
   newArchive(): string {
     const parent = join(this.volume, 'replaced');
-    const time = new Date(this.machine.clock.wallMs()).toISOString().replace(/[-:]|\.\d+/g, '');
+    const time = compactTime(new Date(this.machine.clock.wallMs()));
     let number = 1;
     while (this.#vfs.exists(join(parent, `${time}-${number}`))) number++;
     const archive = join(parent, `${time}-${number}`);
@@ -282,41 +291,53 @@ export class Volume implements MemberVolume {
 
   /** Prepares another load. Returns the new path of the server's data. */
   archiveData(): string {
-    const path = this.#moveData();
+    const path = this.#archivePath();
     const marks = (['unchanged', 'nosave'] as const).filter((mark) => this.has(mark));
-    this.mark(
-      'loading',
-      JSON.stringify({ path: relative(this.volume, path), marks, record: this.record } satisfies EarlierData),
-    );
+    const earlier: EarlierData = { path: relative(this.volume, path), marks, record: this.record };
+    // `loading` must never apply to the earlier data, but a crash must not lose track of that either.
+    this.mark('replacing', JSON.stringify(earlier));
+    this.#move(this.#data, path);
+    this.#move(this.#path('replacing'), this.#path('loading'));
     return path;
   }
 
-  #moveData(): string {
-    const path = join(this.newArchive(), basename(this.#data));
-    this.#vfs.rename(this.#data, path);
-    // The mark of the next load must never apply to this data.
-    for (const directory of [dirname(path), this.volume]) this.#vfs.syncDirectory(directory);
-    return path;
+  #archivePath(): string {
+    return join(this.newArchive(), basename(this.#data));
+  }
+
+  #move(from: string, to: string): void {
+    this.#vfs.rename(from, to);
+    for (const directory of new Set([dirname(to), dirname(from)])) this.#vfs.syncDirectory(directory);
   }
 
   /** Deletes what an incomplete load has left, and puts back the data that it was to replace. */
   discardLoad(): void {
-    if (this.isLoaded) return;
-    for (const path of [this.#data, join(this.volume, 'tmp')]) this.#vfs.removeAll(path);
-    const text = this.has('loading') ? readTextOn(this.#vfs, this.#path('loading')) : '';
-    const earlier = text === '' ? null : (JSON.parse(text) as EarlierData);
-    if (earlier === null || !this.#vfs.exists(join(this.volume, earlier.path))) return;
-    // The load can have recorded its files already, which would hide that they differ from this data.
-    if (earlier.record !== undefined) this.updateRecord(earlier.record);
-    this.unmark('loading');
-    this.#vfs.rename(join(this.volume, earlier.path), this.#data);
-    this.#vfs.syncDirectory(this.volume);
-    for (const mark of earlier.marks) this.mark(mark);
+    if (!this.isLoaded && !this.has('replacing')) {
+      for (const path of [this.#data, join(this.volume, 'tmp')]) this.#vfs.removeAll(path);
+      this.#vfs.syncDirectory(this.volume);
+      if (this.#earlierIn('loading') !== null) this.#move(this.#path('loading'), this.#path('replacing'));
+    }
+    const earlier = this.#earlierIn('replacing');
+    if (earlier !== null && !this.#vfs.exists(this.#data)) {
+      // The load can have recorded its files already, which would hide that they differ from this data.
+      if (earlier.record !== undefined) this.updateRecord(earlier.record);
+      this.#move(join(this.volume, earlier.path), this.#data);
+      for (const mark of earlier.marks) this.mark(mark);
+    }
+    this.unmark('replacing');
+  }
+
+  /** Null unless the mark names data that is in `replaced`. */
+  #earlierIn(mark: Mark): EarlierData | null {
+    const earlier = this.#read(mark) as EarlierData | null;
+    return earlier !== null && this.#vfs.exists(join(this.volume, earlier.path)) ? earlier : null;
   }
 
   /** Runs a load with its temporary files in the volume, unless TMPDIR is set. A container may have no other space. */
   withTemporaryFiles<T>(work: () => Promise<T>): Promise<T> {
-    return this.#inTurn(() => this.machine.reader.withTemporaryFiles(join(this.volume, 'tmp'), work)) as Promise<T>;
+    return this.#inTurn(() =>
+      this.machine.reader.withTemporaryFiles(join(this.volume, 'tmp'), work),
+    ) as Promise<T>;
   }
 
   /** A comparison of files can outlast the run that has begun it. */

@@ -20,7 +20,9 @@ export interface ClusterKeys {
   /** Replaces `tls` for connections to the Redis ports of other servers. */
   readonly replicationTls?: Tls | undefined;
   /** Replaces TCP for administrative requests, in the simulator. */
-  readonly network?: ((address: Address, request: unknown, timeoutMs: number) => Promise<unknown>) | undefined;
+  readonly network?:
+    | ((address: Address, request: unknown, timeoutMs: number) => Promise<unknown>)
+    | undefined;
 }
 
 export interface Address extends Partial<Pick<ClusterKeys, 'tls' | 'secret' | 'network'>> {

@@ -25,7 +25,14 @@ import { successorOf } from '../recovery/superseded.ts';
 import type { IntegrityStatus } from '../status/parts.ts';
 import type { ServerStatus } from '../status/status.ts';
 import { watchForCrashes } from './crash-watch.ts';
-import { discardableSpace, readRepairs, repairLimit, spaceObstacle, type Repair, type RepairHost } from './repair-log.ts';
+import {
+  discardableSpace,
+  readRepairs,
+  repairLimit,
+  spaceObstacle,
+  type Repair,
+  type RepairHost,
+} from './repair-log.ts';
 import {
   catchUpObstacle,
   LOG_HAS_ENTRY,

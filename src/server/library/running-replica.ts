@@ -15,7 +15,7 @@ import { answerPeer, type Member } from '../admin/dispatch.ts';
 import { adminRequests } from '../admin/requests.ts';
 import { ConfiguredSource, FIRST_CHECK_MS, REMOVED } from '../members/joiner/configured-source.ts';
 import { Joiner, keyOf, type AskPeer } from '../members/joiner/joiner.ts';
-import { localOf } from '../members/joiner/local.ts';
+import { historyOf, localOf } from '../members/joiner/local.ts';
 import type { PeerStatus } from '../members/joiner/standing.ts';
 import { openLmdbStore } from '../../replication/store/lmdb-backend.ts';
 import type { DirectoryLock } from '../../replication/wal/directory-lock.ts';
@@ -95,6 +95,7 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
       ...{ ask, logger: parts.logger, others: () => others },
       // It never counts as empty, because a new replica joins only through the `rebuild` option.
       local: () => ({ ...localOf({ ...open, transport }), stage: 'member' }),
+      timeline: () => historyOf(replica).timeline,
       onRemoved: (isRemoved) => (this.#waiting = isRemoved ? REMOVED : ''),
       restart: async () => undefined,
     });

@@ -32,7 +32,8 @@ test('a rebuild leaves the old data in place until a quorum is available, even i
     onAdmin: (request, respond) => void answerPeer({ serving }, member, request).then(respond),
   });
   const identity = { serverId: 0, foundingServers: [0, 1, 2], prng: createPrng(1) };
-  const rebuild = (): Promise<void> => prepareRebuild(directory, identity, [leader.address], { logger: silentLogger });
+  const rebuild = (): Promise<void> =>
+    prepareRebuild(directory, identity, [leader.address], { logger: silentLogger });
   await assert.rejects(rebuild(), { code: 'UNREACHABLE', message: /the other members have no quorum/ });
   assert.deepEqual(readdirSync(directory), ['log']);
   outcome = { ok: true, stampMs: 0 };
@@ -62,7 +63,11 @@ async function othersOf(t: TestContext, running: number, respond: (turn: number)
     }),
   );
   const identity = { serverId: 0, foundingServers: [0, 1, 2], prng: createPrng(1) };
-  return { directory, turns, rebuild: () => prepareRebuild(directory, identity, others, { logger: silentLogger }) };
+  return {
+    directory,
+    turns,
+    rebuild: () => prepareRebuild(directory, identity, others, { logger: silentLogger }),
+  };
 }
 
 test('a rebuild waits for members that are electing a leader or are too busy to respond', async (t) => {

@@ -81,7 +81,8 @@ export async function startOver(
 
 /** The subdirectories to which `moveAside` has moved the data of earlier incarnations. */
 export const replacedIn = (directory: string, vfs = nodeVfs): string[] =>
-  vfs.entries(directory)
+  vfs
+    .entries(directory)
     .filter((name) => REPLACED.test(name))
     .map((name) => join(directory, name));
 
@@ -131,8 +132,9 @@ async function askMember(
 
 async function askOthers(others: readonly Address[], serverId: number, clock: Clock): Promise<Known> {
   // After a recovery, some of the others may still belong to the old cluster.
-  const statuses = await surveyUntilQuorum(others, async () =>
-    withoutSuperseded((await Promise.all(others.map(askMember))).flat()),
+  const statuses = await surveyUntilQuorum(
+    others,
+    async () => withoutSuperseded((await Promise.all(others.map(askMember))).flat()),
     clock,
   );
   if (statuses.length === 0) {

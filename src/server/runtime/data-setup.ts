@@ -21,7 +21,12 @@ export interface Storage {
   readonly openStore: typeof openLmdbStore;
 }
 
-export const nodeStorage: Storage = { clock: nodeClock, vfs: nodeVfs, newPrng: randomPrng, openStore: openLmdbStore };
+export const nodeStorage: Storage = {
+  clock: nodeClock,
+  vfs: nodeVfs,
+  newPrng: randomPrng,
+  openStore: openLmdbStore,
+};
 
 export interface DataOwner {
   readonly config: ClusterConfig;

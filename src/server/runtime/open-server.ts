@@ -109,8 +109,7 @@ async function rebuild(setup: OpenSetup, dataDirectory: string): Promise<void> {
   const monitors = config.monitors.map((monitor) => monitorAddress(monitor, setup));
   const earlier = replacedIn(dataDirectory, platform.vfs);
   const how = { ...platform, logger, clear: setup.discards === true ? discardWithCopies : undefined };
-  if (config.engine === 'raft')
-    await prepareRebuild(dataDirectory, identitySetup(setup), others, how);
+  if (config.engine === 'raft') await prepareRebuild(dataDirectory, identitySetup(setup), others, how);
   else await startOver(dataDirectory, others, monitors, how);
   if (setup.repairs !== undefined) recordRepair(dataDirectory, setup.repairs, earlier, platform, logger);
 }

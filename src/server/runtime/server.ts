@@ -215,10 +215,15 @@ interface PreparedParts {
   readonly legacyScope: LegacyScope | undefined;
 }
 
-function openEngine(owner: OpenSetup, { known, opened }: PreparedParts, transport: PeerTransport): OpenEngine {
+function openEngine(
+  owner: OpenSetup,
+  { known, opened }: PreparedParts,
+  transport: PeerTransport,
+): OpenEngine {
   const { config, record, tls } = owner;
   // A member that is missing could have the data.
-  const needsAll = record?.isFoundedOnce === true && !isFirstStart(record, tls, owner.platform.clock.wallMs());
+  const needsAll =
+    record?.isFoundedOnce === true && !isFirstStart(record, tls, owner.platform.clock.wallMs());
   const options = needsAll ? { ...config.replica, foundingWaitMs: Infinity } : config.replica;
   const setup = {
     ...dataSetup(owner),

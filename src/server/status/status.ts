@@ -104,7 +104,10 @@ export type Observation = Responses<ServerStatus>;
 const FIELDS = new Map(SUBSYSTEMS.flatMap(({ fields }) => Object.entries<Field<unknown>>(fields)));
 
 /** Reads only the fields with these `names`, or all. */
-export function statusOf<Name extends keyof ServerStatus>(parts: ServerParts, names?: readonly Name[]): Pick<ServerStatus, Name> {
+export function statusOf<Name extends keyof ServerStatus>(
+  parts: ServerParts,
+  names?: readonly Name[],
+): Pick<ServerStatus, Name> {
   const current = parts.replica.status();
   const status: Record<string, unknown> = {};
   for (const name of names ?? FIELDS.keys()) {

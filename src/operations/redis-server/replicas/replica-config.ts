@@ -3,7 +3,11 @@ import { trimWord } from '../../../common/input/words.ts';
 import { limits } from '../../../common/limits.ts';
 import type { Environment } from '../../../server/config/fields.ts';
 import type { ReplicaConfig } from '../../../server/members/replicaof/local-member.ts';
-import { REPLICAS_VARIABLE, replicaWait, type WaitSigns } from '../../../server/members/replicaof/replica-wait.ts';
+import {
+  REPLICAS_VARIABLE,
+  replicaWait,
+  type WaitSigns,
+} from '../../../server/members/replicaof/replica-wait.ts';
 import type { ConfiguredUsers } from '../configured-users.ts';
 import { invalid } from '../syntax.ts';
 import type { Translation } from '../translate.ts';
@@ -29,7 +33,11 @@ export function replicaCount(environment: Environment): number | null {
 export function replicaConfigOf(
   translation: Translation,
   users: ConfiguredUsers,
-  { isReachable, environment, startMs }: Pick<WaitSigns, 'isReachable' | 'startMs'> & { readonly environment: Environment },
+  {
+    isReachable,
+    environment,
+    startMs,
+  }: Pick<WaitSigns, 'isReachable' | 'startMs'> & { readonly environment: Environment },
 ): ReplicaConfig {
   const { primary, priority, replicasMin, user, password, announcedHost, announcedPort } =
     translation.replication;

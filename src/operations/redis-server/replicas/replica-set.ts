@@ -129,7 +129,12 @@ export class ReplicaSet implements Replication {
 
   /** `configure` gives the cluster this server's users and settings. It is null if they are applied already. */
   start(configure: (() => Promise<void>) | null): void {
-    const options = { delayMs: SETTINGS_EVERY_MS, signal: this.#ended.signal, ref: false, clock: this.#parts.clock };
+    const options = {
+      delayMs: SETTINGS_EVERY_MS,
+      signal: this.#ended.signal,
+      ref: false,
+      clock: this.#parts.clock,
+    };
     this.#source.start();
     this.#source.contacts.onPrimary = (settings) => this.#compareSettings(settings);
     if (configure !== null) poll(() => this.#configure(configure), options).catch(() => undefined);
@@ -149,7 +154,8 @@ export class ReplicaSet implements Replication {
       if (hasLeader === true) await member.enlist().catch(() => false);
       return false;
     };
-    if (member.record.stage === 'member' && !member.isOver) await poll(isDone, { ...HANDING_OVER, clock: this.#parts.clock });
+    if (member.record.stage === 'member' && !member.isOver)
+      await poll(isDone, { ...HANDING_OVER, clock: this.#parts.clock });
   }
 
   stop(): void {

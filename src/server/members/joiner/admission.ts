@@ -87,7 +87,8 @@ export async function askToJoin(application: Application): Promise<Admission | n
 
   /** Another server can have chosen the same id. */
   async function ignoreIfTaken(error: unknown): Promise<false> {
-    const now = application.serverId === null ? ((await ask({ ask: 'standing' })) as PeerStatus | null) : null;
+    const now =
+      application.serverId === null ? ((await ask({ ask: 'standing' })) as PeerStatus | null) : null;
     if (now?.places?.some(({ id }) => id === serverId) === true) return false;
     throw error;
   }

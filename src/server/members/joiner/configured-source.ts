@@ -76,6 +76,8 @@ export class ConfiguredSource implements Source {
     return {
       ...own,
       isUnused,
+      // `Integrity` repairs it under the same id.
+      isStale: false,
       stage: own.stage === 'waiting' && own.hasLeader === true ? 'joining' : own.stage,
     };
   }

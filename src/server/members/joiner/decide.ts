@@ -24,7 +24,7 @@ export interface Permissions {
 
 /** Only an operator can settle these. */
 export type Conflict =
-  /** The cluster has removed this server. */
+  /** The cluster has removed or replaced this server. */
   | 'removed'
   /** A recovery or a load has replaced its cluster. */
   | 'superseded'
@@ -134,7 +134,9 @@ function whenExcluded(own: Local, fellows: readonly Answer[], { rebuilds }: Perm
     isEmpty(own) && rebuilds && rival !== undefined ? rebuild('unused', rival) : refuse('diverged', rival);
   if (own.doubt === 'diverged') return diverged(led[0]);
   if (own.hasLeader === true || led.length === 0) return null;
-  const isReplaced = led.some(({ roster }) => roster.known.some((id) => isLaterIncarnation(id, own.member)));
+  const isReplaced =
+    own.isStale === true ||
+    led.some(({ roster }) => roster.known.some((id) => isLaterIncarnation(id, own.member)));
   if (led.some(({ roster }) => roster.members.includes(own.serverId)) && !(isReplaced && rebuilds))
     return null;
   const leader = led.find(({ roster }) => roster.isLeader);
@@ -202,7 +204,12 @@ function outranks({ logEnd: own, serverId }: Local, { logEnd, serverId: otherId 
 }
 
 /** A cluster with a quorum keeps serving, even if another server claims its addresses. */
-function besideOthers(own: Local, strangers: readonly Answer[], fellows: readonly Answer[], { followsOnly }: Permissions): Decision {
+function besideOthers(
+  own: Local,
+  strangers: readonly Answer[],
+  fellows: readonly Answer[],
+  { followsOnly }: Permissions,
+): Decision {
   // Two recoveries of one cluster can know of each other only through a third server.
   const isSibling = ({ clusterId, replaces }: Answer): boolean =>
     !own.replaces.includes(clusterId) && replaces.some((id) => own.replaces.includes(id));
@@ -218,7 +225,9 @@ function besideOthers(own: Local, strangers: readonly Answer[], fellows: readonl
   const isStranded = own.hasLeader !== true && source !== undefined;
   if (isStranded || (own.stage === 'alone' && followsOnly === true)) return refuse('other-cluster', source);
   // The peers do not compare their histories with a server that they have removed, or replaced under another id.
-  const forks = fellows.filter((each) => own.hasLeader === true && each.hasLeader === true && isFork(own, each));
+  const forks = fellows.filter(
+    (each) => own.hasLeader === true && each.hasLeader === true && isFork(own, each),
+  );
   const larger = own.hasSoleVoter === true ? forks.find((each) => each.hasSoleVoter === false) : undefined;
   if (larger !== undefined) return refuse('diverged', larger);
   if (own.hasChangedFiles === true) return refuse('changed-files');

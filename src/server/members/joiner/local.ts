@@ -58,6 +58,7 @@ export function localOf(
     entries: Array.from(addressBook.entries, ([id, entry]) => ({ id, ...entry })),
     connected: members.filter((id) => transport.connected(id)),
     silent: node.progress().flatMap(({ member, recentActive }) => (recentActive ? [] : serverOf(member))),
+    isStale: verdicts.exclusion?.kind === 'stale',
     doubt: verdicts.exclusion?.kind === 'diverged' ? 'diverged' : null,
   };
 }

@@ -84,6 +84,8 @@ export interface Local
   readonly silent?: readonly number[];
   /** `superseded`: it has met a cluster that replaces its own. `diverged`: the leader's history contradicts its log. */
   readonly doubt: 'superseded' | 'diverged' | null;
+  /** Whether its log lacks entries that it has acknowledged, so that it no longer takes part. */
+  readonly isStale?: boolean;
   /** Whether Redis has changed its files, which can then have writes that the cluster lacks. */
   readonly hasChangedFiles?: boolean;
 }
@@ -94,7 +96,8 @@ export const STANDING_FIELDS = [
 ];
 
 /** The response to the peer request `standing`. Other kinds of members, and servers of release 6, respond with their status. */
-export type PeerStatus = Pick<ServerStatus, (typeof STANDING_FIELDS)[number]> & Pick<Standing, 'timeline' | 'logEnd'>;
+export type PeerStatus = Pick<ServerStatus, (typeof STANDING_FIELDS)[number]> &
+  Pick<Standing, 'timeline' | 'logEnd'>;
 
 /** Whether a server's cluster has been opened to applications. */
 export const isInUse = (status: Pick<PeerStatus, 'clusterId' | 'closed' | 'awaitsRestore'>): boolean =>

@@ -68,14 +68,18 @@ export function describeConflict(decision: Decision, own: Local, files: string):
   }
   switch (decision.conflict) {
     case 'removed':
-      return giveWay('the cluster has removed this server, and cannot show that it has all of its writes');
+      return giveWay(
+        'the cluster no longer accepts this server, and cannot show that it has all of its writes',
+      );
     case 'superseded':
       return giveWay(
         "another cluster has replaced this server's, and cannot show that it has all writes that this one has acknowledged",
       );
     case 'diverged':
       return giveWay(
-        own.hasLeader === true ? `this server and its cluster ${FORKED}` : "this server's cluster has continued from an older copy, which lacks writes that this server has",
+        own.hasLeader === true
+          ? `this server and its cluster ${FORKED}`
+          : "this server's cluster has continued from an older copy, which lacks writes that this server has",
       );
     case 'other-cluster':
       return eitherWay(`this server has data of its own, and ${other} belongs to another cluster`);

@@ -112,8 +112,19 @@ export class LocalMember {
   }
 
   get introduction(): Introduction {
-    const { stage, serverId, clusterId, replaces, discards, isUnused, hasLeader, isCache, invitedTo, keys, hasSoleVoter } =
-      this.local;
+    const {
+      stage,
+      serverId,
+      clusterId,
+      replaces,
+      discards,
+      isUnused,
+      hasLeader,
+      isCache,
+      invitedTo,
+      keys,
+      hasSoleVoter,
+    } = this.local;
     return {
       at: this.endpoints,
       ...{ keys, hasSoleVoter },

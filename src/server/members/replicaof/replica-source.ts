@@ -169,8 +169,7 @@ export class ReplicaSource implements Source {
     const obstacle = this.#obstacle || (isOverdue && own.stage === 'waiting' ? this.#whyWaiting : '');
     const isInvited = own.stage === 'waiting' && config.primary === null && obstacle !== '';
     this.#conflict =
-      describeConflict(decision, own, this.#filesText) ??
-      (isInvited ? describeInvitation(obstacle) : null);
+      describeConflict(decision, own, this.#filesText) ?? (isInvited ? describeInvitation(obstacle) : null);
     const conflict = this.#conflict === null ? '' : textOf(this.#conflict);
     if (conflict === '' || isInvited) logger.succeeded('conflict');
     else logger.failed('conflict', conflict);
@@ -444,7 +443,7 @@ export class ReplicaSource implements Source {
 
 const REASONS: Readonly<Record<Rebuild['reason'], string>> = {
   unused: 'this server has no data, and belongs to another cluster',
-  removed: 'this server has been removed, and its cluster has all of its writes',
+  removed: "the cluster no longer accepts this server's data, and has all of its writes",
   superseded: "another cluster has replaced this server's",
   cache: "another cluster has replaced this server's cache",
 };

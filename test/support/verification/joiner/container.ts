@@ -7,7 +7,13 @@ import { FailureLog } from '#dist/common/failure-log.js';
 import { RELEASE } from '#dist/common/releases.js';
 import { ConfiguredUsers } from '#dist/operations/redis-server/configured-users.js';
 import { recordLoad } from '#dist/operations/redis-server/first-load.js';
-import { startMember, startRuns, type Launcher, type MemberSetup, type Run } from '#dist/operations/redis-server/member-start.js';
+import {
+  startMember,
+  startRuns,
+  type Launcher,
+  type MemberSetup,
+  type Run,
+} from '#dist/operations/redis-server/member-start.js';
 import { endpointsAt } from '#dist/operations/redis-server/replicas/own-address.js';
 import { replicaConfigOf } from '#dist/operations/redis-server/replicas/replica-config.js';
 import { translate, type Translation } from '#dist/operations/redis-server/translate.js';
@@ -81,7 +87,11 @@ const translations = new Map<string, Translation>();
 
 function translationOf(directives: string): Translation {
   const make = (): Translation => ({
-    ...translate(directives.split(' ').map((word) => word.replace('""', '')), '/', true),
+    ...translate(
+      directives.split(' ').map((word) => word.replace('""', '')),
+      '/',
+      true,
+    ),
     directory: DIRECTORY,
   });
   return translations.get(directives) ?? translations.set(directives, make()).get(directives)!;
@@ -153,7 +163,7 @@ export class Container implements Machine {
   /** Redis's files, unless the server has loaded or dismissed them, or is the replica of a cache. */
   get changedDump(): Dump | null {
     const { dump, volume } = this;
-    const isSynced = !volume.has('loading') && volume.record.files.some(({ hash }) => hash === dump?.hash);
+    const isSynced = !volume.hasIncompleteLoad && volume.record.files.some(({ hash }) => hash === dump?.hash);
     const isDispensable = this.deployment.settings.isCache && !this.isPrimary;
     return isSynced || isDispensable ? null : dump;
   }
@@ -161,7 +171,9 @@ export class Container implements Machine {
   /** The server, if it neither refuses nor delays data commands. */
   get serving(): Server | null {
     const { server } = this;
-    return server?.isOpen === true && server.replication?.delay === null && server.replication.refusal === '' ? server : null;
+    return server?.isOpen === true && server.replication?.delay === null && server.replication.refusal === ''
+      ? server
+      : null;
   }
 
   /** What an operator can read in its replies, its status and its log. */
@@ -258,7 +270,10 @@ export class Container implements Machine {
     );
   }
 
-  #volumeOn(vfs: Vfs, { clock } = new SimProcess(this.#world.scheduler, { rate: 1, wallOffsetMs: 0 }, () => undefined)): Volume {
+  #volumeOn(
+    vfs: Vfs,
+    { clock } = new SimProcess(this.#world.scheduler, { rate: 1, wallOffsetMs: 0 }, () => undefined),
+  ): Volume {
     return new Volume(DIRECTORY, { clock, vfs, reader: readerOn(vfs) });
   }
 
@@ -275,7 +290,11 @@ export class Container implements Machine {
     };
   }
 
-  async #startRun(host: Process, restart: MemberSetup['restart'], onFatal: (error: Error) => void): Promise<Run> {
+  async #startRun(
+    host: Process,
+    restart: MemberSetup['restart'],
+    onFatal: (error: Error) => void,
+  ): Promise<Run> {
     const { process, volume, logger } = host;
     const { clock } = process;
     const translation = this.#translation;
@@ -328,7 +347,12 @@ export class Container implements Machine {
           ...{ rebuild: false, isRedisOnly: true, users: [{ whyClosed }] },
         });
         const secrets = () => ({ secret: readTextOn(vfs, volume.secretFile), token: '' });
-        return { server, secrets, config: this.#config(setup), network: this.#network(host, platform.keys()) };
+        return {
+          server,
+          secrets,
+          config: this.#config(setup),
+          network: this.#network(host, platform.keys()),
+        };
       };
     };
     return {

@@ -8,11 +8,7 @@ import { netLimits } from '#dist/replication/net/net-limits.js';
 import { newCounters } from '#dist/replication/net/tcp-context.js';
 import type { Address } from '#dist/replication/net/tcp-sockets.js';
 import type { Peers, TcpTransportOptions } from '#dist/replication/net/tcp-transport.js';
-import type {
-  PeerHistory,
-  PeerMessage,
-  TransportHandler,
-} from '#dist/replication/net/transport.js';
+import type { PeerHistory, PeerMessage, TransportHandler } from '#dist/replication/net/transport.js';
 import { NO_MEMBER, serverOf, type MemberId } from '#dist/replication/raft/types.js';
 import type { PeerTransport } from '#dist/server/runtime/platform.js';
 import type { SimProcess } from '#dist/verification/sim/process.js';

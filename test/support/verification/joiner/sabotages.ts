@@ -121,9 +121,11 @@ export const sabotages: readonly Sabotage[] = [
   },
   {
     name: 'an empty primary does not wait',
-    apply: () => onDecision((source) => {
- source.isDelaying = false;
- source.onChange(); }),
+    apply: () =>
+      onDecision((source) => {
+        source.isDelaying = false;
+        source.onChange();
+      }),
     failure: /the servers wait after/,
     focus: { ...PLAIN, hasSign: true, incident: INCIDENTS.emptyPrimary },
   },

@@ -47,10 +47,7 @@ function isWhole({ containers }: Operator): boolean {
   const clusterId = containers[0]?.server?.clusterId;
   return containers.every(
     ({ serving, messages }) =>
-      serving !== null &&
-      serving.clusterId === clusterId &&
-      serving.hasLeader &&
-      messages === '',
+      serving !== null && serving.clusterId === clusterId && serving.hasLeader && messages === '',
   );
 }
 
@@ -63,7 +60,8 @@ function missingWrite({ world: { ledger }, deployment, containers }: Operator): 
     .owedBy(deployment)
     .filter(({ id }) => served.length === 0 || served.some((each) => !each.has(id)));
   if (owed.length === 0) return '';
-  const namesCommand = ({ messages }: Container): boolean => /kvraft (settle|recover)|KVRAFT_REPLICAS/.test(messages);
+  const namesCommand = ({ messages }: Container): boolean =>
+    /kvraft (settle|recover)|KVRAFT_REPLICAS/.test(messages);
   // A server compares its Redis files only once it has found a cluster to join.
   const isBlocked = ({ volume }: Container): boolean =>
     volume.member.stage === 'waiting' && served.length === 0 && containers.some(namesCommand);
