@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { clientFiles } from '../../server/config/security.ts';
 import type { ClusterConfig } from '../../server/config/config.ts';
 import { ALONE } from '../../server/config/plain-config.ts';
-import type { RunningServer } from '../../server/runtime/server.ts';
+import type { RunningServer } from '../../server/runtime/setup.ts';
 import { localSettings, SingleServer } from '../../server/runtime/single-server.ts';
 import { firstSteps } from './first-steps.ts';
 import { serverExitCodes, withExitCodes } from '../program/help.ts';

@@ -1,6 +1,6 @@
 import { launch, type LaunchOptions, type Source } from '../../operations/serve/launch.ts';
 import { containUncaught } from '../../server/integrity/uncaught.ts';
-import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
+import type { RunningServer, ServerIncarnation } from '../../server/runtime/setup.ts';
 import { createLogger } from '../terminal/logger.ts';
 import { manageHeap } from '../memory/heap.ts';
 import { die, stopOnSignals, type Running } from './process-lifecycle.ts';

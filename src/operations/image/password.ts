@@ -1,7 +1,7 @@
 /** Protects the image's single server with the password from its environment. */
 import { misconfigured } from '../../common/errors.ts';
 import type { Environment } from '../../server/config/fields.ts';
-import type { UserSource } from '../../server/runtime/server.ts';
+import type { UserSource } from '../../server/runtime/setup.ts';
 import { ADMIN } from '../../state/access/access.ts';
 import { declaredAccess, requireUsers } from '../serve/declared-users.ts';
 import { withOwnerAccess } from '../serve/owner-client.ts';

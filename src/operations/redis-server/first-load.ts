@@ -8,7 +8,7 @@ import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { lacksSpace } from '../../replication/store/backend.ts';
 import { recordDiscard } from '../../server/members/replicaof/member-record.ts';
-import type { RunningServer } from '../../server/runtime/server.ts';
+import type { RunningServer } from '../../server/runtime/setup.ts';
 import { OPERATOR } from '../config/layout.ts';
 import { spaceAdvice } from './load-space.ts';
 import { entriesIn, hashBesideLoad, type Fingerprint } from './redis-files.ts';

@@ -4,7 +4,7 @@ import type { FailureLog } from '../../common/failure-log.ts';
 import type { ReplicaConfig, ReplicaNetwork } from '../../server/members/replicaof/local-member.ts';
 import { prepareVolume } from '../../server/members/replicaof/member-record.ts';
 import type { Invitation } from '../../server/members/replicaof/messages.ts';
-import type { RunningServer, ServerSetup } from '../../server/runtime/server.ts';
+import type { RunningServer, ServerSetup } from '../../server/runtime/setup.ts';
 import { planLoad, type LoadPlan } from './first-load.ts';
 import { memberFiles, NO_CHANGED_FILES } from './replicas/member-files.ts';
 import { ReplicaSet, type ReplicaSetParts } from './replicas/replica-set.ts';

@@ -15,7 +15,7 @@ import type {
   Snapshots,
   WriteBackRequest,
 } from '../../server/protocols/redis/snapshots.ts';
-import type { RunningServer } from '../../server/runtime/server.ts';
+import type { RunningServer } from '../../server/runtime/setup.ts';
 import { LOADING } from '../../server/status/subsystems/access.ts';
 import { SAVE_POLICIES } from './dump-writer.ts';
 import type { LoadProgress } from './load-progress.ts';

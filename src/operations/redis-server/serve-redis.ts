@@ -2,7 +2,7 @@
 import { nodeClock } from '../../base/node-clock.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
-import type { ServerIncarnation } from '../../server/runtime/server.ts';
+import type { ServerIncarnation } from '../../server/runtime/setup.ts';
 import { ConfiguredUsers } from './configured-users.ts';
 import { replicaCount } from './replicas/replica-config.ts';
 import { startRuns, type Run } from './member-start.ts';

@@ -14,7 +14,7 @@ import { supports } from '../../common/releases.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { SaveAtStop } from '../../server/protocols/redis/snapshots.ts';
-import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
+import type { RunningServer, ServerIncarnation } from '../../server/runtime/setup.ts';
 import { LOADING } from '../../server/status/subsystems/access.ts';
 import { bindName } from '../../server/ports/bind-address.ts';
 import { launch } from '../serve/launch.ts';

@@ -19,7 +19,7 @@ import {
   RENAMING_ROLE,
   replacementsOf,
 } from '../../server/protocols/redis/acl/stored-users.ts';
-import type { RunningServer } from '../../server/runtime/server.ts';
+import type { RunningServer } from '../../server/runtime/setup.ts';
 import { ADMIN, type AccessView } from '../../state/access/access.ts';
 import { declaredAccess, declareUsers } from '../serve/declared-users.ts';
 import { OPERATOR } from '../config/layout.ts';

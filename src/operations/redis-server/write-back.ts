@@ -17,7 +17,7 @@ import { readConfig } from '../../server/config/config.ts';
 import type { SavedFiles, WriteBackRequest } from '../../server/protocols/redis/snapshots.ts';
 import { applyWholeLog, describeStopped, withStoppedMember } from '../../server/recovery/stopped-member.ts';
 import { dataSetup } from '../../server/runtime/data-setup.ts';
-import type { ServerIncarnation } from '../../server/runtime/server.ts';
+import type { ServerIncarnation } from '../../server/runtime/setup.ts';
 import { openClusterKeys } from '../../server/security/cluster-secret.ts';
 import { StateDump } from '../../state/backup/dump.ts';
 import { AdminLink } from '../admin/admin-link.ts';

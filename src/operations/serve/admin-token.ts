@@ -4,7 +4,7 @@ import { FailureLog } from '../../common/failure-log.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
-import type { RunningServer } from '../../server/runtime/server.ts';
+import type { RunningServer } from '../../server/runtime/setup.ts';
 import { ruleRoleOf } from '../../api/access-change.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { connectAsOwner } from './owner-client.ts';

@@ -11,7 +11,7 @@ import { AccessManager } from '../../client/access-manager.ts';
 import type { Access } from '../../client/index.ts';
 import { flag, list, optional, record, text } from '../../server/protocols/http/http-shapes.ts';
 import type { ChartUsers } from '../../server/pod/pod-users.ts';
-import type { RunningServer } from '../../server/runtime/server.ts';
+import type { RunningServer } from '../../server/runtime/setup.ts';
 import { withOwnerAccess } from './owner-client.ts';
 
 /** Failures are retried at this interval, because each attempt verifies all passwords. */

@@ -9,7 +9,7 @@ import { makeToken } from '../../common/token.ts';
 import type { Logger } from '../../base/logger.ts';
 import { RECORD_FILE, type Administrator } from '../../server/members/cluster-record.ts';
 import { ADMIN, AWAITING_RESTORE } from '../../state/access/access.ts';
-import type { RunningServer, UserSource } from '../../server/runtime/server.ts';
+import type { RunningServer, UserSource } from '../../server/runtime/setup.ts';
 import { declaredAccess, requireUsers, type DeclaredAccess } from './declared-users.ts';
 import { withOwnerAccess } from './owner-client.ts';
 

@@ -2,7 +2,7 @@
 import type { ClusterConfig } from '../../server/config/config.ts';
 import type { ListenerConfig } from '../../server/config/listeners.ts';
 import { DEFAULT_PORTS } from '../../server/config/plain-config.ts';
-import type { RunningServer, ServerIncarnation, ServerSetup } from '../../server/runtime/server.ts';
+import type { RunningServer, ServerIncarnation, ServerSetup } from '../../server/runtime/setup.ts';
 import type { SingleServer } from '../../server/runtime/single-server.ts';
 import { startServer } from '../../server/runtime/start-server.ts';
 

@@ -6,7 +6,7 @@ import type { Access, Client } from '../../client/index.ts';
 import { openClient } from '../../client/open-client.ts';
 import { PortClientStream } from '../../server/embedded/port-client-stream.ts';
 import { PortConnectionStream } from '../../server/embedded/port-connection-stream.ts';
-import type { RunningServer } from '../../server/runtime/server.ts';
+import type { RunningServer } from '../../server/runtime/setup.ts';
 
 const TIMEOUT_MS = 30_000;
 

@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.ts';
 import { isSystemError, messageOf, refusedBySystem } from '../../common/errors.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { containUncaught } from '../integrity/uncaught.ts';
-import type { RunningServer } from '../runtime/server.ts';
+import type { RunningServer } from '../runtime/setup.ts';
 import { startServer } from '../runtime/start-server.ts';
 import { PortConnectionStream } from './port-connection-stream.ts';
 import { WorkerLogger } from './worker-logger.ts';

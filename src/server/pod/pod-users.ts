@@ -5,7 +5,7 @@ import { createFile } from '../../base/replace-file.ts';
 import { generationOf } from '../../replication/raft/types.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
-import type { RunningServer, UserSource } from '../runtime/server.ts';
+import type { RunningServer, UserSource } from '../runtime/setup.ts';
 
 export interface ChartUsers {
   /** Whether `update` is going to enable authentication. A new cluster is closed until it has. */

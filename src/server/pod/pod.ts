@@ -22,7 +22,7 @@ import { serverDirectory, type ServerConfig } from '../config/config.ts';
 import { endpointsOf } from '../config/configured-address.ts';
 import type { SelfService } from '../members/joiner/configured-source.ts';
 import { replacedIn } from '../members/rebuild.ts';
-import type { RunningServer, ServerSetup } from '../runtime/server.ts';
+import type { RunningServer, ServerSetup } from '../runtime/setup.ts';
 import { startServer } from '../runtime/start-server.ts';
 import type { ServerStatus } from '../status/status.ts';
 import {

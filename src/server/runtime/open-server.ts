@@ -19,7 +19,8 @@ import { endpointsOf, ownAt, ownConfig } from '../config/configured-address.ts';
 import { discardWithCopies, recordRepair } from '../integrity/repair-log.ts';
 import type { OpenPart } from '../../replication/replica/open/open-data-directory.ts';
 import type { NewIncarnation } from '../members/join.ts';
-import { Server, type OpenServer, type OpenSetup } from './server.ts';
+import { Server } from './server.ts';
+import type { OpenServer, OpenSetup } from './setup.ts';
 
 /**
  * Opens a server's data directory and starts serving. `newIncarnation` replaces the identity of a blank

@@ -9,7 +9,7 @@ import { ownConfig } from '../config/configured-address.ts';
 import { IS_CLONE } from '../integrity/repair-rules.ts';
 import { statusesOf } from '../peers/admin-client.ts';
 import { openServer } from './open-server.ts';
-import type { OpenServer, OpenSetup } from './server.ts';
+import type { OpenServer, OpenSetup } from './setup.ts';
 import { findObstacle, RETRY_MS, type FoundDamage } from '../integrity/integrity.ts';
 
 /** How many election timeouts a server that cannot start waits for the others, which may be starting too. */

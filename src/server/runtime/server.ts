@@ -1,7 +1,5 @@
 import { KvraftError, messageOf } from '../../common/errors.ts';
-import type { FailureLog } from '../../common/failure-log.ts';
 import type { ExceptionLog } from '../../common/guard.ts';
-import type { Logger } from '../../base/logger.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { MemoryAccount } from '../../common/memory-account.ts';
@@ -11,7 +9,6 @@ import type { ClientConnection, ConnectionStream } from '../listeners/client-con
 import { RpcService, type AcceptedConnection } from '../protocols/rpc/rpc-service.ts';
 import { Service } from '../service/service.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
-import type { TcpTransportOptions } from '../../replication/net/tcp-transport.ts';
 import { whenCaughtUp } from '../../replication/replica/open/caught-up.ts';
 import {
   openPrimaryBackup,
@@ -23,15 +20,13 @@ import { generationOf } from '../../replication/raft/types.ts';
 import type { DirectoryLock } from '../../replication/wal/directory-lock.ts';
 import { rpcAddress } from '../config/listeners.ts';
 import { monitorNode } from '../config/monitors.ts';
-import type { ClusterConfig, ServerConfig } from '../config/config.ts';
-import type { ListenerConfig } from '../config/listeners.ts';
+import type { ServerConfig } from '../config/config.ts';
 import { membersOf, type ServerDescription } from '../status/description.ts';
 import { assert } from '../../base/assert.ts';
 import { startsHello } from '../../replication/net/handshake.ts';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { Divert } from '../listeners/socket-stream.ts';
 import type { Announcing, ServerAt } from '../members/announcing.ts';
-import type { SelfService } from '../members/joiner/configured-source.ts';
 import { historyOf, localOf, type LocalParts } from '../members/joiner/local.ts';
 import { STANDING_FIELDS, type Local } from '../members/joiner/standing.ts';
 import type { Replication } from '../protocols/redis/replication.ts';
@@ -53,16 +48,15 @@ import { accountedBytes } from '../status/subsystems/memory.ts';
 import { Admin } from '../admin/admin.ts';
 import { statusesOf } from '../peers/admin-client.ts';
 import { startSelfChecks } from './self-checks.ts';
-import type { ClientPorts, PeerTransport, Platform } from './platform.ts';
+import type { ClientPorts, PeerTransport } from './platform.ts';
 import { Opening } from './opening.ts';
 import { dataSetup } from './data-setup.ts';
 import { DirectLoad } from './direct-load.ts';
 import { successorCheck } from '../recovery/superseded.ts';
-import { describeRunningSurvivor, type Attempt, type RecoveryMode } from '../recovery/survivor.ts';
+import { describeRunningSurvivor, type Attempt } from '../recovery/survivor.ts';
 import { clientCapacity } from '../ports/open-files.ts';
-import { isFirstStart, type ClusterRecord } from '../members/cluster-record.ts';
+import { isFirstStart } from '../members/cluster-record.ts';
 import { foundingOf, type Founding } from '../members/first-founding.ts';
-import type { NewIncarnation } from '../members/join.ts';
 import type { KnownAddresses } from '../members/known-addresses.ts';
 import { logReach, openPortsOf, serverPortWarnings, type OpenPort, type Reach } from '../security/reach.ts';
 import { AddressProbe } from '../members/address-probe.ts';
@@ -71,122 +65,15 @@ import type { AccessView } from '../../state/access/access.ts';
 import { ClockCheck } from '../status/clock-check.ts';
 import { mappedFileBytesMax } from '../../replication/store/lmdb-map-size.ts';
 import { ProgressMarker } from '../host/progress-mark.ts';
-import { Integrity, type IntegritySetup } from '../integrity/integrity.ts';
+import { Integrity } from '../integrity/integrity.ts';
 import type { OpenPart } from '../../replication/replica/open/open-data-directory.ts';
+import type { OpenServer, OpenSetup } from './setup.ts';
 
 /** Shorter than the time for which a command waits at the peer port. */
 const OWN_CHANGE_MS_MAX = 5_000;
 
 const REPLACED = 'to join the cluster that has replaced its own, by itself or with kvraft settle';
 const NOT_JOINED = 'this server has not joined the cluster of its replicaof yet';
-
-/** Users that a server's settings declare, such as its initial ones. */
-export interface UserSource {
-  /** Returns a reason to fail the readiness check and refuse clients, or an empty string. */
-  whyClosed?(isAuthenticationOn: boolean): string;
-  /** Is repeated until it resolves with true. A source whose owner applies it has none. */
-  apply?(server: RunningServer, logger: Logger): Promise<boolean>;
-  /** Completes "cannot …" in the message about a failure of `apply`. */
-  readonly purpose?: string;
-  /** Replaces the usual intervals between the calls of `apply`. */
-  readonly everyMs?: number;
-}
-
-export interface ServerSetup {
-  readonly config: ClusterConfig;
-  readonly serverId: number;
-  readonly logger: Logger;
-  /** Client ports in addition to those in the configuration. The other servers do not know about them. */
-  readonly listen?: readonly ListenerConfig[];
-  /** Discard the data and rejoin as a new member that copies everything from the others. */
-  readonly rebuild: boolean;
-  /** The identity to use if the data directory is empty, for joining a cluster that expects this server. */
-  readonly joins?: NewIncarnation | undefined;
-  readonly users?: readonly UserSource[];
-  readonly selfService?: SelfService;
-  /** See `Announcing`. The server still listens as its configuration says. */
-  readonly announced?: ServerEndpoints | undefined;
-  /** Applications use only the ports of `serveRedis`. The others accept no passwords, and the log does not describe them. */
-  readonly isRedisOnly?: true;
-  /** Whether the process is about to stop. The server still serves, but closes HTTP connections after each response. */
-  readonly isDraining?: () => boolean;
-  /** Default: this machine. */
-  readonly platform?: Platform | undefined;
-  /** Called on a fatal error, after which the server acknowledges nothing more. The process (or worker) must exit. */
-  readonly onFatal: (error: Error) => void;
-}
-
-/** The setup with the TLS files and secret loaded. A server can be opened with it more than once. */
-export interface OpenSetup extends ServerSetup, IntegritySetup {
-  readonly logger: FailureLog;
-  readonly platform: Platform;
-  /** With `rebuild`: the description of the damage that this rebuild repairs. */
-  readonly repairs?: string;
-  /** With `rebuild`: delete the old data, because it takes the space that the server needs to catch up. */
-  readonly discards?: boolean;
-  /** Make this server the only member of a new cluster before it starts. */
-  readonly recovers?: RecoveryMode;
-  /** Null under the primary-backup engine. Otherwise, `config` is that of the record. */
-  readonly record: ClusterRecord | null;
-  readonly onStranger?: TcpTransportOptions['onStranger'];
-  /** Called when `kvraft recover` asks for that. The caller must stop the server, and open it again with `recovers`. */
-  readonly onRecover: (mode: RecoveryMode) => void;
-}
-
-/** The logger and fatal-error handler that the process provides to its server. */
-export type ServerIncarnation = Pick<ServerSetup, 'logger' | 'onFatal'>;
-
-export interface RunningServer extends Announcing {
-  status(): ServerStatus;
-  /** On the leader of a cluster without users: whether it is new, or replaces one whose data is lost. */
-  founding(): Promise<Founding>;
-  /** The sum of the memory accounts. */
-  readonly heldBytes: number;
-  readonly memory: MemoryBudget;
-  /**
-   * Serves the RPC protocol on an in-process stream. Returns null if the server is at its connection limit or
-   * is stopping.
-   */
-  accept(stream: ConnectionStream): AcceptedConnection | null;
-  /** Applies the replicated settings of a `redis.conf`. */
-  configureRedis(settings: RedisSettings): Promise<void>;
-  /** Applies the others, and opens its ports. Call it at most once. */
-  serveRedis(settings: RedisSettings, snapshots: Snapshots): Promise<void>;
-  redisHost(): RedisHost;
-  /** Only for a Raft server without keys and without other members. */
-  directLoad(): DirectLoad;
-  /** Makes this server the only member of a new cluster, without the checks of `kvraft recover`. */
-  recover(): Promise<void>;
-  /** The version of the last change of a key, plus the number of changes of function libraries. It is still available after `stop`. */
-  readonly version: number;
-  /** Whether a restore has begun and not ended. */
-  readonly isHalfRestored: boolean;
-  /** The cluster version. */
-  readonly release: number;
-  /** The users and roles, as far as this server has applied the log. */
-  readonly access: AccessView;
-  /** Transfers leadership, finishes the requests in flight and closes everything. */
-  stop(): Promise<void>;
-}
-
-/** A server whose data directory is open. */
-export interface OpenServer extends Omit<RunningServer, 'recover'> {
-  /**
-   * True for a Raft server of generation 0 that has never received a log entry, so no other server depends on its data.
-   */
-  readonly isBlank: boolean;
-  /** Sets the function that is called whenever the server stops hearing its leader. */
-  whenLeaderless(callback: () => void): void;
-  /** True as long as the server has never had a key, and has not been open to applications. */
-  readonly isUnused: boolean;
-  /**
-   * What the server is waiting for according to its joiner. If empty, the status uses the replica's
-   * own reason.
-   */
-  waiting: string;
-  /** All known and candidate addresses of the other members. */
-  readonly others: readonly Address[];
-}
 
 type OpenEngine = OpenReplica<KvStateMachine> | OpenPrimaryBackup<KvStateMachine>;
 
@@ -286,10 +173,8 @@ export class Server implements OpenServer {
     replica.onProgress = () => progress.mark();
     if (tls) replica.fitness.acceptsClients = () => clock.wallMs() < (tls.expiresAtMs ?? Infinity);
     const addressBook = addressBookOf(this.#open);
-    const directory = directoryOf(setup, addressBook);
-    this.#directory = directory;
-    const opening = new Opening(setup, { replica, machine, directory, clock });
-    this.#opening = opening;
+    const directory = (this.#directory = directoryOf(setup, addressBook));
+    const opening = (this.#opening = new Opening(setup, { replica, machine, directory, clock }));
     const onQuarantine = (): void => this.#listeners.setRemoved(true);
     this.#integrity = new Integrity(setup, { ...this.#open, directory, onQuarantine });
     exceptions.onDamage = (error) => this.#open.store.fail(error);

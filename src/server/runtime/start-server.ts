@@ -24,7 +24,7 @@ import { moveAside } from '../members/rebuild.ts';
 import { endpointsOf, ownConfig } from '../config/configured-address.ts';
 import { openServer } from './open-server.ts';
 import type { NewIncarnation } from '../members/join.ts';
-import type { OpenServer, OpenSetup, RunningServer, ServerSetup } from './server.ts';
+import type { OpenServer, OpenSetup, RunningServer, ServerSetup } from './setup.ts';
 import { nodePlatform } from './platform.ts';
 import { applyUserSources } from './user-sources.ts';
 

@@ -2,7 +2,7 @@
 import { poll } from '../../base/retry.ts';
 import { messageOf } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
-import type { RunningServer, UserSource } from './server.ts';
+import type { RunningServer, UserSource } from './setup.ts';
 
 const CHECK_EVERY_MS = 200;
 const RETRY_MS = 5_000;

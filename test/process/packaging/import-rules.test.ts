@@ -78,7 +78,7 @@ test('the linter keeps protocols and listeners away from the state machine, the 
 
 test('imports inside the server go one way, and it has no loose files', async (t) => {
   const { stdout, stderr } = await lint(t, {
-    'server/config/up.ts': ["import type { T } from '../runtime/server.ts';"],
+    'server/config/up.ts': ["import type { T } from '../runtime/setup.ts';"],
     'server/runtime/down.ts': ["import type { T } from '../config/config.ts';"],
     'server/runtime/sideways.ts': ["await import('../loose.ts');"],
     'server/unlisted/new.ts': ["export * from '../config/config.ts';"],

@@ -21,7 +21,7 @@ import { services, type Method } from '#dist/server/protocols/etcd/wire/services
 import { encodeHello, RPC_PREAMBLE, RPC_VERSION } from '#dist/api/rpc/rpc-handshake.js';
 import { encodeRequest, type RpcRequest } from '#dist/api/rpc/rpc-requests.js';
 import { parseConfig } from '#dist/server/config/config.js';
-import type { RunningServer } from '#dist/server/runtime/server.js';
+import type { RunningServer } from '#dist/server/runtime/setup.js';
 import { BackupSource } from '#dist/server/service/backup-source.js';
 import { startServer } from '#dist/server/runtime/start-server.js';
 import { readMetric } from '../../support/metrics.ts';

@@ -18,7 +18,7 @@ import type {
   Settlement,
   SettleRequest,
 } from '../../../server/protocols/redis/replication.ts';
-import type { RunningServer } from '../../../server/runtime/server.ts';
+import type { RunningServer } from '../../../server/runtime/setup.ts';
 import type { ConfiguredUsers } from '../configured-users.ts';
 import type { Translation } from '../translate.ts';
 import { differences, isEdited, isUnanimous } from './shared-config.ts';

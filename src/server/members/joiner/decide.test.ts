@@ -57,6 +57,10 @@ const WAITING = { stage: 'waiting', isUnused: true } as const;
 const ALONE = { stage: 'alone', hasLeader: true, members: [1], electorates: [[1]] } as const;
 const CACHE = { isCache: true };
 const PAIR = { members: [0, 1], electorates: [[0, 1]] };
+const OWN_HISTORY = { timeline: timeline(10) };
+const LED = { ...OWN_HISTORY, hasLeader: true };
+const fork = (fields: Partial<Answer>) =>
+  fellow(0, { hasLeader: true, timeline: timeline(20, 3), ...fields });
 const KNOWS_IT = { roster: roster({ known: [memberId(1, 0)] }) };
 
 type Row = [
@@ -110,7 +114,9 @@ const ROWS: Record<string, Row[]> = {
     ['was removed, and has no permission', {}, [leader()], 'refuse removed', NONE],
     ['is ahead of the one that answers', {}, [leader({ isLeader: false, appliedIndex: 9 }, timeline(9))], 'stay'],
     ['can have its addition in its log', { hasPendingEntries: true }, [leader({ appliedIndex: 10 })], 'stay'],
-    ['has another history', {}, [leader({}, timeline(20, 3))], 'refuse diverged'],
+    ['has another history', OWN_HISTORY, [leader({}, timeline(20, 3))], 'refuse diverged'],
+    ['has an answer from before its own addition', OWN_HISTORY, [leader({ appliedIndex: 9 }, timeline(9))], 'stay'],
+    ['lacks entries that it has acknowledged', { isStale: true }, [leader({ members: [0, 1, 2] })], 'rebuild removed'],
     ['has a verdict', { doubt: 'diverged' }, [leader()], 'refuse diverged'],
     ['is joining, and expected', { appliedIndex: 0 }, [leader({ entries: [{ id: 1, at: null }] })], 'stay'],
     ['is joining, and forgotten', { appliedIndex: 0 }, [leader()], 'rebuild unused'],
@@ -128,6 +134,15 @@ const ROWS: Record<string, Row[]> = {
     ['is the best of a cache', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE), fellow(2)], 'found'],
     ['is not the best', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE), fellow(2, { logEnd: { term: 3, index: 9 } })], 'stay'],
     ['finds other data at an address', PAIR, [stranger({ expected: 0 })], 'refuse other-cluster'],
+    ['is a cache, and finds another one there', { ...PAIR, ...CACHE }, [stranger({ expected: 0, ...CACHE })], 'rebuild cache, keeping'],
+    ['finds one that yields to it', { ...PAIR, ...CACHE }, [stranger({ expected: 0, hasLeader: false, ...CACHE })], 'refuse other-cluster'],
+    ['finds one that does not yield', { ...PAIR, ...CACHE, clusterId: 'first' }, [stranger({ expected: 0, hasLeader: false, ...CACHE })], 'rebuild cache, keeping'],
+  ],
+  'a server whose cluster has a second history with a leader': [
+    ['has a sole voter, unlike that', { ...LED, hasSoleVoter: true }, [fork({ hasSoleVoter: false })], 'refuse diverged'],
+    ['has several voters', { ...LED, hasSoleVoter: false }, [fork({ hasSoleVoter: true })], 'stay beside a rival'],
+    ['has a sole voter, like that', { ...LED, hasSoleVoter: true }, [fork({ hasSoleVoter: true })], 'stay beside a rival'],
+    ['is only behind', { ...LED, hasSoleVoter: true }, [fork({ hasSoleVoter: false, timeline: timeline(20) })], 'stay'],
   ],
   'a member': [
     ['has a quorum and a stranger as its source', { hasLeader: true }, [source()], 'stay beside a rival'],

@@ -26,26 +26,24 @@ test('the replicas serve without their primary', async () => {
   await checkSeeds(seedsFrom(FIRST_SEED, byTier(10, 30, 300)), { incident: KILLED_PRIMARY });
 });
 
-test('seeds that once failed pass', async () => {
-  const { lossDuringJoin, movingReplica } = INCIDENTS;
-  // A replica has counted twice for KVRAFT_REPLICAS.
-  await checkSeeds([5, 6], {
-    incident: movingReplica,
+for (const incident of Object.values(INCIDENTS))
+  test(`the rule holds after ${incident.name}`, async () => {
+    await checkSeeds(seedsFrom(FIRST_SEED, byTier(5, 20, 200)), { incident });
+  });
+
+test('a replica that keeps changing its address counts once for KVRAFT_REPLICAS', async () => {
+  const focus = {
+    incident: INCIDENTS.movingReplica,
     hasCount: true,
     hasNames: false,
     size: 3,
     writeEveryMs: 300,
-  });
-  // A joining primary has waited for a lost cluster without naming a command.
-  await checkSeeds([2], { incident: lossDuringJoin, size: 3 });
-  // One of two voters has returned from an older copy, and no server has named a command.
-  await checkSeeds([124]);
-  // An invited primary has announced a loopback address.
-  await checkSeeds([315]);
-  // After a power loss, the replicas have trusted their connections to the primary, and missed its empty successor.
-  await checkSeeds([766]);
-  // Two recovered clusters have taken turns inviting the primary, and have not reported each other.
-  await checkSeeds([38, 313]);
+  };
+  await checkSeeds(seedsFrom(FIRST_SEED, 10), focus);
+});
+
+test('a power loss at any step of a load leaves a volume that starts', async () => {
+  await checkSeeds(seedsFrom(FIRST_SEED, 40), { incident: INCIDENTS.load, size: 2 });
 });
 
 for (const sabotage of sabotages)

@@ -5,6 +5,7 @@ import type { Decision } from '#dist/server/members/joiner/decide.js';
 import { Joiner } from '#dist/server/members/joiner/joiner.js';
 import type { Answer, Local } from '#dist/server/members/joiner/standing.js';
 import { ChangedFiles } from '#dist/server/members/replicaof/changed-files.js';
+import { LocalMember } from '#dist/server/members/replicaof/local-member.js';
 import { ReplicaSource } from '#dist/server/members/replicaof/replica-source.js';
 import { Server } from '#dist/server/runtime/server.js';
 import { all, patch, type Undo } from '../sim/sabotage/patch.ts';
@@ -171,6 +172,29 @@ export const sabotages: readonly Sabotage[] = [
       }),
     failure: LOST,
     focus: { ...PLAIN, incident: INCIDENTS.rollback },
+  },
+  {
+    name: 'a former sole voter does not compare its history with that of its callers',
+    apply: () => patch(ReplicaSource.prototype, 'timeline', () => () => undefined),
+    failure: /is not served|different states/,
+    focus: { ...PLAIN, size: 2, incident: INCIDENTS.formerVoter },
+  },
+  {
+    name: 'a leader trusts its connection to a machine that has lost power',
+    apply: () => onLocal((own) => ({ ...own, silent: [] })),
+    failure: /the servers wait after/,
+    focus: { ...NO_SIGN, incident: INCIDENTS.lostVolume },
+  },
+  {
+    name: 'an invited primary does not learn its own address',
+    apply: () =>
+      patch(LocalMember.prototype, 'noteHost', (noteHost) => {
+        return function (this: LocalMember, host) {
+          if (this.parts.config.primary !== null || this.record.stage === 'member') noteHost.call(this, host);
+        };
+      }),
+    failure: /the servers wait/,
+    focus: { ...NO_SIGN, incident: INCIDENTS.lossDuringJoin },
   },
   {
     name: 'a cache never heals',

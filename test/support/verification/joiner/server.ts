@@ -21,9 +21,10 @@ import type { ServerParts } from '#dist/server/status/parts.js';
 import type { SimProcess } from '#dist/verification/sim/process.js';
 import { openSimStore } from '#dist/verification/sim/store/backend.js';
 import { AddressTransport, unreachable, type Machine, type Network, type Port } from './network.ts';
+
 // A server loads these on demand, which must not take a turn of the real event loop.
-import '#dist/server/ports/redis-settings.js';
-import '#dist/server/recovery/stopped-member.js';
+await import('#dist/server/ports/redis-settings.js');
+await import('#dist/server/recovery/stopped-member.js');
 
 /** The longest time from the admission of a command to its proposal. A stop waits for it. */
 export const QUEUE_MS_MAX = 20;
