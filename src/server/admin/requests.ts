@@ -55,7 +55,7 @@ export interface AdminHost extends AdoptionHost, PresenceParts, JoinParts {
   readonly diagnostics: Diagnostics;
   readonly space: LocalSpace;
   readonly survivor: () => Survivor;
-  readonly standing: () => PeerStatus;
+  readonly standing: () => PeerStatus | null;
   /** Null until `redis-server` has opened its ports. */
   readonly replication: () => Pick<Replication, 'settings' | 'settle'> | null;
   /** Null unless the server has taken the place of a Redis, and has opened its ports. */

@@ -28,7 +28,7 @@ import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { Divert } from '../listeners/socket-stream.ts';
 import type { Announcing, ServerAt } from '../members/announcing.ts';
 import { historyOf, localOf, type LocalParts } from '../members/joiner/local.ts';
-import { STANDING_FIELDS, type Local } from '../members/joiner/standing.ts';
+import { STANDING_FIELDS, type Local, type PeerStatus } from '../members/joiner/standing.ts';
 import type { Replication } from '../protocols/redis/replication.ts';
 import { Directory } from '../peers/directory.ts';
 import type { Snapshots } from '../protocols/redis/snapshots.ts';
@@ -239,7 +239,7 @@ export class Server implements OpenServer {
       redisSurvey: () => this.#listeners.redisSurvey,
       survivor: () => describeRunningSurvivor(this.#open, replica.node, parts.attempt),
       status: () => this.status(),
-      standing: () => ({ ...statusOf(this.#parts, STANDING_FIELDS), ...this.history() }),
+      standing: () => this.#standing,
       integrity: this.#integrity,
     });
     this.#listeners = setup.platform.newPorts({
@@ -434,6 +434,11 @@ export class Server implements OpenServer {
 
   status(): ServerStatus {
     return statusOf(this.#parts);
+  }
+
+  /** Null during a stop, because an answer without the history would pass for that of an earlier release. */
+  get #standing(): PeerStatus | null {
+    return this.#isStopping ? null : { ...statusOf(this.#parts, STANDING_FIELDS), ...this.history() };
   }
 
   get isSeekingPrimary(): boolean {

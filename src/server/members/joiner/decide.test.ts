@@ -45,13 +45,29 @@ const unproven = (fields: Partial<Roster>) =>
   fellow(0, { hasLeader: true, roster: roster(fields), timeline: { terms: [[2, 20]], lastIndex: 20 } });
 
 const roster = (fields: Partial<Roster>): Roster => ({
-  ...{ isLeader: true, appliedIndex: 20, members: [0, 2], known: [], entries: [], areReplicated: true },
+  ...{
+    isLeader: true,
+    appliedIndex: 20,
+    members: [0, 2],
+    voters: [0, 2],
+    known: [],
+    entries: [],
+    areReplicated: true,
+  },
   ...fields,
 });
 
 /** The leader of the same cluster, which no longer has server 1. */
-const leader = (fields: Partial<Roster> = {}, history = timeline(20)) =>
+const leader = (fields: Partial<Roster> = {}, history: Answer['timeline'] = timeline(20)) =>
   fellow(0, { hasLeader: true, timeline: history, roster: roster(fields) });
+
+const WITH_IT = { members: [0, 1, 2], voters: [0, 1, 2] };
+const follower = (appliedIndex: number) =>
+  fellow(2, {
+    hasLeader: true,
+    timeline: timeline(appliedIndex),
+    roster: roster({ ...WITH_IT, isLeader: false, appliedIndex }),
+  });
 
 const WAITING = { stage: 'waiting', isUnused: true } as const;
 const ALONE = { stage: 'alone', hasLeader: true, members: [1], electorates: [[1]] } as const;
@@ -86,7 +102,7 @@ const ROWS: Record<string, Row[]> = {
   ],
   'a server that has never held a key': [
     ['is invited', { ...ALONE, isUnused: true }, [source()], 'rebuild unused'],
-    ['is only visited', { ...ALONE, isUnused: true }, [stranger({ isCaller: true })], 'stay beside a rival'],
+    ['only has a caller', { ...ALONE, isUnused: true }, [stranger({ isCaller: true })], 'stay beside a rival'],
     ['has a write in its log', { ...ALONE, isUnused: true, hasPendingEntries: true }, [source()], 'stay beside a rival'],
     ['has got a replicaof', { ...ALONE, isUnused: true }, [], 'rebuild unused', { ...ALL, followsOnly: true }],
     ['has a source that is invited elsewhere', { isUnused: true }, [source({ ...WAITING, invitedTo: 'third' })], 'rebuild unused'],
@@ -116,7 +132,9 @@ const ROWS: Record<string, Row[]> = {
     ['can have its addition in its log', { hasPendingEntries: true }, [leader({ appliedIndex: 10 })], 'stay'],
     ['has another history', OWN_HISTORY, [leader({}, timeline(20, 3))], 'refuse diverged'],
     ['has an answer from before its own addition', OWN_HISTORY, [leader({ appliedIndex: 9 }, timeline(9))], 'stay'],
-    ['lacks entries that it has acknowledged', { isStale: true }, [leader({ members: [0, 1, 2] })], 'rebuild removed'],
+    ['has an unapplied entry that the leader has replaced', { timeline: timeline(9), appliedIndex: 9 }, [leader({}, { terms: [[2, 1], [3, 10]], lastIndex: 10 })], 'refuse diverged'],
+    ['is a stale voter, and a quorum is ahead', { isStale: true }, [leader(WITH_IT), follower(20)], 'rebuild removed'],
+    ['is a stale voter, and only the leader is ahead', { isStale: true }, [leader(WITH_IT), follower(9)], 'stay'],
     ['has a verdict', { doubt: 'diverged' }, [leader()], 'refuse diverged'],
     ['is joining, and expected', { appliedIndex: 0 }, [leader({ entries: [{ id: 1, at: null }] })], 'stay'],
     ['is joining, and forgotten', { appliedIndex: 0 }, [leader()], 'rebuild unused'],

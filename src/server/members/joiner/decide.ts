@@ -7,7 +7,7 @@
 import { isSameEndpoints } from '../../../replication/net/server-address.ts';
 import { serverOf } from '../../../replication/raft/types.ts';
 import { isLaterIncarnation } from '../../../replication/replica/members/membership.ts';
-import { contradicts, holds } from '../../../replication/replica/members/timeline.ts';
+import { contradicts, holds, type LogPosition } from '../../../replication/replica/members/timeline.ts';
 import { hasCluster, type Answer, type Local, type Roster, type Standing } from './standing.ts';
 
 /** What the source of a server's settings allows. */
@@ -125,17 +125,34 @@ function whenSuperseded(own: Local, answers: readonly Answer[], { rebuilds }: Pe
   return cache === undefined ? refuse('superseded', successors[0]) : rebuild('cache', cache);
 }
 
+type Led = Answer & { readonly roster: Roster };
+
+/** Whether a quorum of other voters has applied more than this server's log has. */
+function hasQuorumAhead({ serverId, logEnd, acknowledged }: Local, led: readonly Led[]): boolean {
+  const isAhead = ({ timeline }: Answer): boolean =>
+    timeline !== undefined &&
+    timeline.lastIndex > (logEnd?.index ?? Infinity) &&
+    holds(timeline, acknowledged) === true;
+  const ahead = led.filter(isAhead).map((each) => each.serverId);
+  const { voters = [] } = led.find(({ roster }) => roster.isLeader)?.roster ?? {};
+  return 2 * voters.filter((id) => id !== serverId && ahead.includes(id)).length > voters.length;
+}
+
+/** Whether a history can never hold an entry. One that only ends before it can be an outdated answer. */
+function excludes({ timeline }: Answer, entry: LogPosition): boolean {
+  if (timeline === undefined || holds(timeline, entry) !== false) return false;
+  return timeline.lastIndex >= entry.index || (timeline.terms.at(-1)?.[0] ?? 0) > entry.term;
+}
+
 /** Only a server that hears a leader knows the current members. */
 function whenExcluded(own: Local, fellows: readonly Answer[], { rebuilds }: Permissions): Decision | null {
-  const led = fellows.filter(
-    (each): each is Answer & { roster: Roster } => each.hasLeader === true && each.roster !== undefined,
-  );
+  const led = fellows.filter((each): each is Led => each.hasLeader === true && each.roster !== undefined);
   const diverged = (rival?: Answer): Decision =>
     isEmpty(own) && rebuilds && rival !== undefined ? rebuild('unused', rival) : refuse('diverged', rival);
   if (own.doubt === 'diverged') return diverged(led[0]);
   if (own.hasLeader === true || led.length === 0) return null;
   const isReplaced =
-    own.isStale === true ||
+    (own.isStale === true && hasQuorumAhead(own, led)) ||
     led.some(({ roster }) => roster.known.some((id) => isLaterIncarnation(id, own.member)));
   if (led.some(({ roster }) => roster.members.includes(own.serverId)) && !(isReplaced && rebuilds))
     return null;
@@ -151,7 +168,10 @@ function whenExcluded(own: Local, fellows: readonly Answer[], { rebuilds }: Perm
   // A server that is behind this one may not know of this one's addition yet, which can also be among its pending entries.
   const indexMin = own.appliedIndex + Number(own.hasPendingEntries);
   const informed = led.find((each) => each.roster.appliedIndex >= indexMin && !lacksWrites(each));
-  if (informed === undefined) return leader !== undefined && isFork(own, leader) ? diverged(leader) : null;
+  if (informed === undefined)
+    return leader !== undefined && (isFork(own, leader) || excludes(leader, own.acknowledged))
+      ? diverged(leader)
+      : null;
   // Where the timeline says nothing, Raft's guarantee is the proof. That does not cover a sole voter, which can be an older copy.
   const isProven =
     isEmpty(own) ||

@@ -43,6 +43,7 @@ export interface Roster {
   readonly isLeader: boolean;
   readonly appliedIndex: number;
   readonly members: readonly number[];
+  readonly voters: readonly number[];
   /** All incarnations in the log, including removed ones. */
   readonly known: readonly MemberId[];
   /** The addresses of the servers, including those that have yet to join. */
@@ -114,6 +115,7 @@ export function standingOf(status: PeerStatus): Standing & { readonly roster: Ro
       isLeader: leaderId === id,
       appliedIndex: status.lastApplied,
       members: [...status.voters, ...status.learners],
+      voters: status.voters,
       known: status.members,
       entries: places,
       areReplicated: status.arePlacesReplicated === true,

@@ -16,6 +16,12 @@ const settledBy = (gives: Described['gives'], cause: string, effect: string): De
   gives,
 });
 
+const settledThere = (cause: string): Described => ({
+  cause,
+  remedy: 'run kvraft settle beside that server',
+  gives: null,
+});
+
 export const textOf = ({ cause, remedy }: Described): string => `${cause}: ${remedy}`;
 
 /** `files` describes how Redis has changed them. Returns null if there is no conflict. */
@@ -28,15 +34,12 @@ export function describeConflict(decision: Decision, own: Local, files: string):
   // Nothing shows which of two unrelated clusters has the data that counts.
   const eitherWay = (cause: string): Described => ({
     cause,
-    remedy: `run kvraft settle in the container or directory of the server whose data does not count; it first shows the number of keys on both`,
+    remedy:
+      'run kvraft settle in the container or directory of the server whose data does not count; it first shows the number of keys on both',
     gives: 'data',
   });
   if (decision.step === 'stay' && rival !== undefined && own.replaces.includes(rival.clusterId))
-    return {
-      cause: `${other} belongs to the cluster that this one has replaced`,
-      remedy: 'run kvraft settle beside that server',
-      gives: null,
-    };
+    return settledThere(`${other} belongs to the cluster that this one has replaced`);
   if (
     rival?.isUnused === true &&
     rival.isSource &&
@@ -53,8 +56,7 @@ export function describeConflict(decision: Decision, own: Local, files: string):
   }
   if (decision.step === 'stay' && rival?.clusterId === own.clusterId) {
     const cause = `this server and ${other} ${FORKED}`;
-    if (rival.hasSoleVoter === own.hasSoleVoter) return eitherWay(cause);
-    return { cause, remedy: 'run kvraft settle beside that server', gives: null };
+    return rival.hasSoleVoter === own.hasSoleVoter ? eitherWay(cause) : settledThere(cause);
   }
   if (decision.step === 'stay') {
     const cause = `${other} belongs to another cluster`;

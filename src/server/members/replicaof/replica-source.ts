@@ -152,7 +152,12 @@ export class ReplicaSource implements Source {
       own.stage === 'alone' || own.stage === 'waiting' || (own.hasLeader === true && own.doubt === null);
     if (isSettled) return [];
     const { primary } = this.member;
-    return [...this.#parts.server.candidates(), ...this.contacts.learned]
+    // An older copy does not know the later members.
+    const reported = this.#joiner
+      .answers(own)
+      .flatMap(({ answer }) => (answer.clusterId === own.clusterId ? (answer.roster?.entries ?? []) : []))
+      .flatMap(({ id, at }) => (id === own.serverId ? [] : (at ?? [])));
+    return [...this.#parts.server.candidates(), ...this.contacts.learned, ...reported]
       .map(endpointOf)
       .concat(primary ?? []);
   }

@@ -42,6 +42,10 @@ test('a replica that keeps changing its address counts once for KVRAFT_REPLICAS'
   await checkSeeds(seedsFrom(FIRST_SEED, 10), focus);
 });
 
+test('one of two voters that returns from an older copy names a command that works', async () => {
+  await checkSeeds(seedsFrom(FIRST_SEED, 20), { incident: INCIDENTS.olderCopy, size: 2, replicasMin: 1 });
+});
+
 test('a power loss at any step of a load leaves a volume that starts', async () => {
   await checkSeeds(seedsFrom(FIRST_SEED, 40), { incident: INCIDENTS.load, size: 2 });
 });

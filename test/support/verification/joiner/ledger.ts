@@ -185,10 +185,12 @@ export class Ledger {
         replaces.includes(own.clusterId) ||
         (clusterId === own.clusterId && clusterId === target && this.#nowMs() - atMs <= PROOF_MS_MAX));
     const proofs = this.#sightings.filter(isProof);
+    const copiesMin = own?.clusterId === target ? this.#quorumWith(container, own?.clusterId) : 1;
     for (const id of held) {
       const { isAcknowledged, isRolledBack } = this.writes[id]!;
       if (!isAcknowledged || (isRolledBack && own?.writes.has(id) !== true)) continue;
-      if (!proofs.some(({ writes }) => writes.has(id)))
+      const holders = new Set(proofs.flatMap((each) => (each.writes.has(id) ? each.container : [])));
+      if (holders.size < copiesMin)
         throw new SimFailure(`${container.name} has given up write ${id} without proof`);
     }
   }
@@ -207,6 +209,24 @@ export class Ledger {
         !this.#reported.has(clusterId) &&
         (!isRolledBack || isCommitted(id)),
     );
+  }
+
+  /** The size of a quorum if every leader of the cluster counts this server as a voter, and otherwise 1. */
+  #quorumWith({ server: own }: Container, clusterId: string | undefined): number {
+    const leaders = this.#containers().flatMap(({ server }) =>
+      server?.isOpen === true && server.clusterId === clusterId && server.parts.replica.isLeader
+        ? server
+        : [],
+    );
+    const sizes = leaders.map(({ parts }) => {
+      const { voters } = parts.replica.engine.status();
+      const isVoter =
+        own !== null &&
+        voters.includes(own.serverId) &&
+        parts.replica.engine.members.includes(own.parts.replica.node.id);
+      return isVoter ? Math.floor(voters.length / 2) + 1 : 1;
+    });
+    return sizes.length === 0 ? 1 : Math.min(...sizes);
   }
 
   #wasIn(lineage: readonly string[], { id }: Write): boolean {
