@@ -2,13 +2,12 @@
  * Where commands find their configuration and credentials in the container image. The image sets KVRAFT_IMAGE_CONFIG
  * instead of KVRAFT_CONFIG, because only a file that the user has not named is allowed to be missing.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { DEFAULT_USER } from '../../api/access-change.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { passwordLine } from '../../common/input/credentials.ts';
 import { decodeText } from '../../common/input/text.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import type { Environment } from '../../server/config/fields.ts';
 import { singleFileOf } from '../../server/config/plain-config.ts';
 
@@ -57,9 +56,12 @@ export function imageLayout(environment: Environment): ImageLayout | null {
 }
 
 /** The names of the data directories on the volume. */
-export function dataDirectories({ volume }: Pick<ImageLayout, 'volume'>, vfs = nodeVfs): string[] {
+export function dataDirectories(
+  { volume }: Pick<ImageLayout, 'volume'>,
+  entriesOf: (path: string) => string[] = readdirSync,
+): string[] {
   try {
-    return vfs.entries(volume).filter((name) => /^(?:server|monitor)-\d+$/.test(name));
+    return entriesOf(volume).filter((name) => /^(?:server|monitor)-\d+$/.test(name));
   } catch {
     // A server reports an unusable volume when it writes to it.
     return [];

@@ -22,7 +22,7 @@ export interface Launched {
   readonly secrets: () => Pick<Invitation, 'secret' | 'token'>;
 }
 
-/** What depends on the machine's ports and addresses. */
+/** The steps of a start that depend on the machine's ports and addresses. */
 export interface Launcher {
   readonly usesTls: boolean;
   /** The address of this machine that has replaced an earlier one. */
@@ -37,9 +37,9 @@ export interface Member {
   readonly replicas: ReplicaSet;
   /** Null unless the server is empty, and must load Redis's files. */
   readonly plan: LoadPlan | null;
-  /** Whether other servers know it. */
+  /** Whether it has joined a cluster, or another server has joined it. */
   readonly isMember: boolean;
-  /** `isNoSave` gives up the writes since the last save. */
+  /** With `isNoSave`, the next start can replace the writes since the last save with Redis's files. */
   stop(isNoSave: boolean): Promise<void>;
 }
 
@@ -105,7 +105,7 @@ export interface Run {
   stop(): Promise<void>;
 }
 
-/** Returns a run that stands for all that follow each other. */
+/** Starts the first run, and returns one that delegates to the current run across restarts. */
 export async function startRuns(
   start: (restart: MemberSetup['restart']) => Promise<Run>,
   onFatal: (error: Error) => void,

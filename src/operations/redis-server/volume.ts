@@ -120,7 +120,9 @@ export class Volume implements MemberVolume {
     this.#member = (this.#read(MEMBER_FILE) as MemberRecord | null) ?? LONE_SERVER;
     refuseMovedData(this.#data, this.#vfs);
     const own = this.#vfs.exists(this.singleFile) ? this.#data : '';
-    const other = dataDirectories(this, this.#vfs).find((name) => join(this.volume, name) !== own);
+    const other = dataDirectories(this, (path) => this.#vfs.entries(path)).find(
+      (name) => join(this.volume, name) !== own,
+    );
     const hasGrown = this.#member === LONE_SERVER && lastEndpoints(this.#vfs, this.#data) !== null;
     if (other !== undefined || hasGrown)
       throw invalid(

@@ -47,7 +47,7 @@ export interface Vfs {
   makeDirectory(path: string): void;
   /** Returns the sorted names of the files in the directory. */
   list(path: string): string[];
-  /** Like `list`, with the subdirectories. */
+  /** Like `list`, but also returns the names of subdirectories. */
   entries(path: string): string[];
   exists(path: string): boolean;
   /** Opens a file for reading and writing. A missing file is created if `create` is set, and throws otherwise. */

@@ -8,7 +8,7 @@ import { replacedIn } from '../members/rebuild.ts';
 import { nodePlatform } from '../runtime/platform.ts';
 import { discardableSpace, recordRepair, repairLimit } from './repair-log.ts';
 
-test('repairs keep the latest damaged copy and those of manual rebuilds, and stop after three in an hour', (t) => {
+test('repairs keep the latest damaged copy and those of manual rebuilds, and stop after three in an hour', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   t.after(() => rmSync(directory, { recursive: true }));
   mkdirSync(join(directory, 'replaced-1'));
@@ -17,7 +17,7 @@ test('repairs keep the latest damaged copy and those of manual rebuilds, and sto
     assert.equal(repairLimit(directory, nodePlatform), '');
     const earlier = replacedIn(directory);
     mkdirSync(join(directory, `replaced-${number}`));
-    recordRepair(directory, 'bit rot', earlier, nodePlatform, silentLogger);
+    await recordRepair(directory, 'bit rot', earlier, nodePlatform, silentLogger);
   }
   assert.deepEqual(readdirSync(directory).sort(), ['repairs.json', 'replaced-1', 'replaced-4']);
   assert.match(repairLimit(directory, nodePlatform), /3 times within an hour/);

@@ -28,6 +28,8 @@ export interface RepairHost {
   readonly vfs: Vfs;
   /** The free space of a directory's disk. */
   readonly freeIn: (directory: string) => number;
+  /** Like `Vfs.removeAll`, without blocking. */
+  readonly removeLarge: (path: string) => Promise<void>;
   readonly bytesIn: typeof bytesIn;
 }
 
@@ -106,13 +108,13 @@ export function bytesIn(paths: readonly string[]): number {
  * Records the repair that has just moved the data aside, and deletes the damaged copies of earlier repairs, which would
  * fill the disk. `earlier` is the result of `replacedIn` before the repair.
  */
-export function recordRepair(
+export async function recordRepair(
   directory: string,
   damage: string,
   earlier: readonly string[],
-  { clock, vfs }: RepairHost,
+  { clock, vfs, removeLarge }: RepairHost,
   logger: Logger,
-): void {
+): Promise<void> {
   const repairs = [...readRepairs(directory, vfs), { at: clock.wallMs(), damage }].slice(
     -REPAIRS_PER_HOUR_MAX,
   );
@@ -120,7 +122,7 @@ export function recordRepair(
     vfs.replace(pathOf(directory), `${JSON.stringify(repairs, null, 2)}\n`);
     for (const copy of replacedIn(directory, vfs))
       if (!earlier.includes(copy)) vfs.replace(join(copy, NOTE), `${damage}\n`);
-    for (const copy of damagedCopies(directory, vfs)) if (earlier.includes(copy)) vfs.removeAll(copy);
+    for (const copy of damagedCopies(directory, vfs)) if (earlier.includes(copy)) await removeLarge(copy);
   } catch (error) {
     FailureLog.of(logger, clock).failed('repair-record', `cannot record the repair: ${messageOf(error)}`);
   }

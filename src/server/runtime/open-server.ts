@@ -112,7 +112,8 @@ async function rebuild(setup: OpenSetup, dataDirectory: string): Promise<void> {
   const how = { ...platform, logger, clear: setup.discards === true ? discardWithCopies : undefined };
   if (config.engine === 'raft') await prepareRebuild(dataDirectory, identitySetup(setup), others, how);
   else await startOver(dataDirectory, others, monitors, how);
-  if (setup.repairs !== undefined) recordRepair(dataDirectory, setup.repairs, earlier, platform, logger);
+  if (setup.repairs !== undefined)
+    await recordRepair(dataDirectory, setup.repairs, earlier, platform, logger);
 }
 
 /** Runs the recovery that was requested or interrupted. Returns null if there is none. */

@@ -2,6 +2,7 @@
  * What a server needs from its machine in order to start, replicate and stop. The simulator supplies its own, and so runs the same start.
  * Code that only observes the process, such as its memory or its crashes, uses Node.js directly.
  */
+import { rm } from 'node:fs/promises';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
@@ -39,6 +40,7 @@ export interface Platform extends Storage, RepairHost {
 export const nodePlatform: Platform = {
   ...nodeStorage,
   freeIn,
+  removeLarge: (path) => rm(path, { recursive: true }),
   bytesIn,
   holdDescriptors: (logger) => new SpareDescriptors(logger),
   lock: lockDirectory,

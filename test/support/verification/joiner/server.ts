@@ -89,6 +89,7 @@ export function platformOf(host: Host): Platform & { readonly keys: () => Cluste
     openStore: (directory, options) => openSimStore(directory, { ...options, vfs, checkpointBytes: 4_000 }),
     freeIn: () => Infinity,
     bytesIn: () => 0,
+    removeLarge: async (path) => vfs.removeAll(path),
     holdDescriptors: () => ({ check: () => undefined, release: () => undefined }),
     async lock(directory) {
       vfs.makeDirectory(directory);
