@@ -86,12 +86,15 @@ async function fill(docker: Docker, service: RedisService): Promise<string> {
   return files;
 }
 
-/** The names, modification times and checksums of Redis's own files, which kvraft's first save moves. */
+/**
+ * The names, modification times and checksums of Redis's own files, which kvraft's first save moves. The manifest and the append-only
+ * file of Redis 6 have had the guard, whose removal restores their bytes, but not their times.
+ */
 const redisFiles = (container: Container): Promise<string> =>
   sh(
     container,
     `if [ -d /data/kvraft/replaced ]; then cd /data/kvraft/replaced/*; else cd /data; fi
-    find . -path ./kvraft -prune -o -type f -printf '%T@ ' -exec sha256sum {} ';' | sort`,
+    find . -path ./kvraft -prune -o -type f '(' -name '*.manifest' -o -path ./appendonly.aof -o -printf '%T@ ' ')' -exec sha256sum {} ';' | sort`,
   );
 
 /** The users of process 1 and of its children. Commands of `docker exec` are not among them. */
