@@ -42,7 +42,8 @@ export async function memberFiles(
     volume.recordSync({ files: comparison.files, names, version: null, isWriteBack: false, ...shared });
   };
   // A copy of the same file into the primary's directory is meant as a restore.
-  const changed = [...comparison.changed, ...(isPrimary ? comparison.restored : [])];
+  const isRestorable = replication.primary === null && volume.member.stage !== 'waiting';
+  const changed = [...comparison.changed, ...(isRestorable ? comparison.restored : [])];
   const isChosen = choices.includes(comparison.choices.kvraft);
   // Redis leaves the dump of a replica's last full synchronization even without persistence.
   const isDispensable = isChosen || (isCache(translation) && !isPrimary);

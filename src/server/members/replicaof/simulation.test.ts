@@ -8,6 +8,8 @@ import { simulate } from '#test/support/verification/joiner/simulation.js';
 import { World } from '#test/support/verification/joiner/world.js';
 import { recordDiscard } from './member-record.ts';
 
+const SETTINGS = { hasNames: true, hasSign: false, hasCount: false, replicasMin: 0, isCache: false };
+
 test('whatever an operator does, no server gives up an acknowledged write, and the advice ends in one cluster', async () => {
   await checkSeeds(seedsFrom(1, sample(8)));
 });
@@ -16,10 +18,30 @@ test('a seed determines the run', async () => {
   assert.deepEqual(await simulate(2), await simulate(2));
 });
 
+test('a primary that is still joining judges a copied dump at once, and not at a later start', async () => {
+  const world = new World(1);
+  const operator = new Operator(world, world.deploy('a', SETTINGS, 3));
+  const primary = operator.containers[0]!;
+  await operator.runRedis(primary);
+  await operator.startAll(10);
+  await world.pass(8_000);
+  await operator.halt(primary);
+  primary.volume.updateMember({ stage: 'waiting', follows: { host: 'a-1', port: 6379 } });
+  world.start(primary);
+  assert.ok(await world.until(() => primary.volume.member.stage === 'joining', 10_000, 10));
+  await operator.copyDump(primary, primary);
+  world.start(primary);
+  await world.pass(5_000);
+  const { messages } = primary;
+  await operator.halt(primary);
+  world.start(primary);
+  await world.pass(5_000);
+  assert.equal(primary.messages, messages);
+});
+
 test('a load that a crash has undone does not discard the cluster at a later recovery', async () => {
   const world = new World(1);
-  const settings = { hasNames: true, hasSign: false, hasCount: false, replicasMin: 0, isCache: false };
-  const operator = new Operator(world, world.deploy('a', settings, 2));
+  const operator = new Operator(world, world.deploy('a', SETTINGS, 2));
   const primary = operator.containers[0]!;
   await FIRST_START.run(operator);
   assert.ok(await world.until(() => primary.volume.member.stage === 'member', 10_000));
