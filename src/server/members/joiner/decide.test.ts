@@ -165,6 +165,7 @@ const ROWS: Record<string, Row[]> = {
   'a member': [
     ['has a quorum and a stranger as its source', { hasLeader: true }, [source()], 'stay beside a rival'],
     ['hears of another recovery of its former cluster', { hasLeader: true, replaces: ['old'] }, [stranger({ replaces: ['old'] })], 'stay beside a rival'],
+    ['hears that the cluster which it has replaced still serves', { hasLeader: true, replaces: ['other'] }, [source(), fellow(2, { replaces: ['other'] })], 'stay beside a rival'],
     ['has no quorum', {}, [source()], 'refuse other-cluster'],
     ['is about to invite its source', {}, [source({ stage: 'alone', isUnused: true, expected: 0 })], 'stay'],
     ['has a quorum and changed files', { hasLeader: true, hasChangedFiles: true }, [], 'refuse changed-files'],

@@ -81,7 +81,7 @@ export function decide(own: Local, answers: readonly Answer[], permissions: Perm
     whenSuperseded(own, answers, permissions) ??
     whenExcluded(own, fellows, permissions) ??
     whenVolumesAreLost(own, fellows, answers, permissions) ??
-    besideOthers(own, strangers, fellows, permissions)
+    besideOthers(own, strangers, answers, permissions)
   );
 }
 
@@ -227,7 +227,7 @@ function outranks({ logEnd: own, serverId }: Local, { logEnd, serverId: otherId 
 function besideOthers(
   own: Local,
   strangers: readonly Answer[],
-  fellows: readonly Answer[],
+  answers: readonly Answer[],
   { followsOnly }: Permissions,
 ): Decision {
   // Two recoveries of one cluster can know of each other only through a third server.
@@ -245,11 +245,11 @@ function besideOthers(
   const isStranded = own.hasLeader !== true && source !== undefined;
   if (isStranded || (own.stage === 'alone' && followsOnly === true)) return refuse('other-cluster', source);
   // The peers do not compare their histories with a server that they have removed, or replaced under another id.
-  const forks = fellows.filter(
-    (each) => own.hasLeader === true && each.hasLeader === true && isFork(own, each),
-  );
+  const led = answers.filter(({ hasLeader }) => hasLeader === true && own.hasLeader === true);
+  const forks = led.filter((each) => each.clusterId === own.clusterId && isFork(own, each));
   const larger = own.hasSoleVoter === true ? forks.find((each) => each.hasSoleVoter === false) : undefined;
   if (larger !== undefined) return refuse('diverged', larger);
   if (own.hasChangedFiles === true) return refuse('changed-files');
-  return { step: 'stay', rival: source ?? rivals[0] ?? forks[0] };
+  const former = led.find((each) => own.replaces.includes(each.clusterId) && !each.isUnused);
+  return { step: 'stay', rival: source ?? rivals[0] ?? forks[0] ?? former };
 }
