@@ -127,6 +127,7 @@ const ROWS: Record<string, Row[]> = {
     ['was removed before the timeline began', {}, [unproven({ known: [OWN.member] })], 'rebuild removed'],
     ['is unknown to a history that proves nothing', {}, [unproven({})], 'refuse removed'],
     ['was removed by a sole voter without proof', { electorates: [[0]] }, [unproven({ known: [OWN.member] })], 'refuse removed'],
+    ['has applied its removal, which left a sole voter', { members: [0], electorates: [[0]] }, [unproven({ known: [OWN.member] })], 'rebuild removed'],
     ['was removed, and has no permission', {}, [leader()], 'refuse removed', NONE],
     ['is ahead of the one that answers', {}, [leader({ isLeader: false, appliedIndex: 9 }, timeline(9))], 'stay'],
     ['can have its addition in its log', { hasPendingEntries: true }, [leader({ appliedIndex: 10 })], 'stay'],

@@ -172,11 +172,14 @@ function whenExcluded(own: Local, fellows: readonly Answer[], { rebuilds }: Perm
     return leader !== undefined && (isFork(own, leader) || excludes(leader, own.acknowledged))
       ? diverged(leader)
       : null;
-  // Where the timeline says nothing, Raft's guarantee is the proof. That does not cover a sole voter, which can be an older copy.
+  // Where the timeline says nothing, Raft's guarantee is the proof. A sole voter can be an older copy, so it must have
+  // sent this server its removal.
+  const isCovered =
+    !own.members.includes(own.serverId) || own.electorates.every((voters) => voters.length > 1);
   const isProven =
     isEmpty(own) ||
     (informed.timeline !== undefined && holds(informed.timeline, own.acknowledged) === true) ||
-    (informed.roster.known.includes(own.member) && own.electorates.every((voters) => voters.length > 1));
+    (informed.roster.known.includes(own.member) && isCovered);
   return rebuilds && isProven ? rebuild('removed', informed) : refuse('removed', informed);
 }
 
