@@ -59,6 +59,16 @@ test('a survivor in a joint configuration needs both majorities', () => {
   assert.equal(objection([], { own: joint }), '');
 });
 
+test('a majority does not count if only a spare has the end of the joint configuration that keeps it from voting', () => {
+  const spare = { ...own, member: 4, lastIndex: 11, conf: { ...NO_CONF, voters: [0, 1, 2] } };
+  const joint = { conf: { ...NO_CONF, voters: [0, 1, 2], votersOutgoing: [0, 1, 3] } };
+  assert.equal(objection([peer(1, joint), peer(2, joint)], { own: spare }), '');
+  assert.match(
+    objection([peer(1, { ...spare, member: 1 }), peer(2, joint)], { own: spare }),
+    /enough members/,
+  );
+});
+
 test('a stopped server that the view service would appoint needs no recovery', () => {
   const service = {
     clusterId: 'old',

@@ -88,7 +88,7 @@ function objectionAmong(peers: readonly Peer[], survey: Survey): string | null {
   const serving = peers.find(({ isServing }) => isServing);
   if (serving !== undefined) return `the cluster needs no recovery: server ${serving.id} reaches a quorum`;
   const isRunning = peers.some((peer) => peer.id === id);
-  if (hasMajority(own, peers) || canStartView(survey, isRunning)) {
+  if (canElect(own, peers) || canStartView(survey, isRunning)) {
     const advice = isRunning ? 'check that they can reach each other' : `start server ${id}`;
     return `enough members have survived to continue without losing a write: ${advice}`;
   }
@@ -99,14 +99,24 @@ function objectionAmong(peers: readonly Peer[], survey: Survey): string | null {
   return `server ${newest.id} has a newer log than server ${id}: recover server ${newest.id} instead, or stop it to give up its newer writes`;
 }
 
-function hasMajority({ member, conf, isExcluded }: Survivor, peers: readonly Peer[]): boolean {
-  const survives = (voter: MemberId): boolean =>
-    (voter === member && isExcluded !== true) ||
-    peers.some(({ id, survivor }) =>
-      survivor === null ? id === serverOf(voter) : survivor.member === voter && survivor.isExcluded !== true,
-    );
+/** Whether one of the survivors would win an election, by the configuration in its own log. */
+function canElect(own: Survivor, peers: readonly Peer[]): boolean {
+  const survivors = [own, ...peers.flatMap(({ survivor }) => survivor ?? [])].filter(
+    ({ isExcluded }) => isExcluded !== true,
+  );
+  const older = peers.flatMap(({ id, survivor }) => (survivor === null ? id : []));
+  const hasVote = (voter: MemberId, candidate?: Survivor): boolean =>
+    older.includes(serverOf(voter)) ||
+    survivors.some((each) => each.member === voter && compareLogs(each, candidate ?? each) <= 0);
+  const wins = (candidate: Survivor): boolean =>
+    [...candidate.conf.voters, ...candidate.conf.votersOutgoing].includes(candidate.member) &&
+    hasMajority(candidate.conf, (voter) => hasVote(voter, candidate));
+  return hasMajority(own.conf, hasVote) && (older.length > 0 || survivors.some(wins));
+}
+
+function hasMajority(conf: Survivor['conf'], survives: (voter: MemberId) => boolean): boolean {
   const isMajority = (voters: readonly MemberId[]): boolean =>
-    2 * voters.filter(survives).length > voters.length;
+    2 * voters.filter((voter) => survives(voter)).length > voters.length;
   return isMajority(conf.voters) && (conf.votersOutgoing.length === 0 || isMajority(conf.votersOutgoing));
 }
 
