@@ -138,6 +138,7 @@ const ROWS: Record<string, Row[]> = {
     ['is a stale voter, and only the leader is ahead', { isStale: true }, [leader(WITH_IT), follower(9)], 'stay'],
     ['has a verdict', { doubt: 'diverged' }, [leader()], 'refuse diverged'],
     ['is joining, and expected', { appliedIndex: 0 }, [leader({ entries: [{ id: 1, at: null }] })], 'stay'],
+    ['is joining, has a state, and is expected', { stage: 'joining' }, [leader({ entries: [{ id: 1, at: null }] })], 'stay'],
     ['is joining, and forgotten', { appliedIndex: 0 }, [leader()], 'rebuild unused'],
   ],
   'a survivor': [

@@ -157,11 +157,13 @@ function whenExcluded(own: Local, fellows: readonly Answer[], { rebuilds }: Perm
   if (led.some(({ roster }) => roster.members.includes(own.serverId)) && !(isReplaced && rebuilds))
     return null;
   const leader = led.find(({ roster }) => roster.isLeader);
-  if (own.appliedIndex === 0) {
+  // Its state can be from before its addition.
+  if (own.appliedIndex === 0 || own.stage === 'joining') {
     const isForgotten =
       leader !== undefined &&
       !(leader.roster.areReplicated && leader.roster.entries.some(({ id }) => id === own.serverId));
-    return rebuilds && (isForgotten || isReplaced) ? rebuild('unused', leader) : null;
+    if (!isForgotten && !isReplaced) return null;
+    if (own.appliedIndex === 0) return rebuilds ? rebuild('unused', leader) : null;
   }
   const lacksWrites = ({ timeline }: Answer): boolean =>
     timeline !== undefined && holds(timeline, own.acknowledged) === false;

@@ -198,6 +198,8 @@ export class Ledger {
   /** The acknowledged writes that a deployment still has to serve. */
   owedBy(deployment: Deployment): Write[] {
     for (const container of deployment.containers) this.observe(container);
+    // An operator can have wiped the other copies between a proof and its use.
+    this.forfeitDestroyed();
     const isCommitted = (id: number): boolean =>
       deployment.containers.some((each) => this.#states.get(each)?.writes.has(id));
     return this.writes.filter(
