@@ -108,7 +108,7 @@ export const TASKS = {
   conflict: [
     LASTING_ERROR,
     'cannot determine whose data counts',
-    'run the command that the message names (docs/redis-replicas.md#whose-data-counts)',
+    'run the command that the message names, in the container or directory of that server (docs/redis-replicas.md#whose-data-counts)',
   ],
   replicaof: [LASTING, 'cannot form or join its cluster', 'remove the cause; it tries again by itself'],
   'replica-wait': [

@@ -401,6 +401,15 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [cluster(failing('peer-handshake'), 'down', {}), /server 0 cannot connect to a peer/, 'server-down'],
     [cluster({}, {}, failing('peer-connection')), /server 2 cannot reach a running peer/],
     [primaryBackup([failing('peer-connection', 64_000), {}], {}), /server 0 cannot reach a running peer/],
+    // A former sole voter has returned from a copy, and has the highest term.
+    [
+      cluster(
+        { ...failing('conflict'), voters: [0], term: 99 },
+        { leaderId: 1, ...failing('peer-handshake', 3) },
+        { leaderId: 1 },
+      ),
+      /^warning \[0\] server 0 cannot determine whose data counts[^\n]*$/,
+    ],
     [cluster(failing('from-a-later-version')), /has a failing task, from-a-later-version: EIO/],
     [primaryBackup([{}, {}], failing('tls-files')), /monitor 0 cannot reload its TLS files/],
   ],

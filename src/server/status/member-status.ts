@@ -106,7 +106,17 @@ export function absenceOf(
 
 const exclusionRank = (
   server: ReplicationFields & { readonly integrity?: { readonly verdict?: Verdict['kind'] } },
-): number => Number(excludes(server.integrity?.verdict));
+  servers: readonly MemberRow<ReplicationFields>[],
+): number => Number(excludes(server.integrity?.verdict) || isEarlierCopy(server, servers));
+
+/** Whether a sole voter has returned from a copy, beside the larger cluster that it has since become. It reports that itself. */
+export const isEarlierCopy = (
+  server: ReplicationFields & { readonly failures?: readonly Failure[] | undefined },
+  servers: readonly MemberRow<ReplicationFields>[],
+): boolean =>
+  server.voters.length === 1 &&
+  server.failures?.some(({ task }) => task === 'conflict') === true &&
+  servers.some((row) => row.up && row.clusterId === server.clusterId && row.voters.length > 1);
 
 /** The servers that are up, most up-to-date first. The term of an excluded server can belong to another history. */
 export const newestFirst = <Status extends ReplicationFields>(
@@ -115,7 +125,10 @@ export const newestFirst = <Status extends ReplicationFields>(
   servers
     .filter((server) => server.up)
     .toSorted(
-      (a, b) => exclusionRank(a) - exclusionRank(b) || b.term - a.term || b.commitIndex - a.commitIndex,
+      (a, b) =>
+        exclusionRank(a, servers) - exclusionRank(b, servers) ||
+        b.term - a.term ||
+        b.commitIndex - a.commitIndex,
     );
 
 type Row = MemberRow<ReplicationFields>;

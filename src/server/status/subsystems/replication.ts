@@ -7,6 +7,7 @@ import { halfRestored } from '../../../state/backup/restore.ts';
 import { idsOf, listed, perCluster, perServer, secondsText, type Facts, type Rule } from '../facts.ts';
 import { describeLag } from '../lag.ts';
 import {
+  isEarlierCopy,
   absenceOf,
   assignsVotes,
   unlistedLeader,
@@ -175,8 +176,8 @@ const WAITING_STEPS: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Whether a server should follow the leader, and no other rule explains why it does not. */
-function shouldFollow(server: Status, { leader, engine }: Facts<Status>): boolean {
-  if (leader === undefined || server.waiting !== '') return false;
+function shouldFollow(server: Status, { leader, engine, servers }: Facts<Status>): boolean {
+  if (leader === undefined || server.waiting !== '' || isEarlierCopy(server, servers)) return false;
   if (server.clusterId !== leader.clusterId || server.integrity?.isQuarantined === true) return false;
   // An idle server of the primary-backup engine receives no log.
   return engine === 'raft' || leader.voters.includes(server.id);

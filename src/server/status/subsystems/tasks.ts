@@ -3,7 +3,7 @@ import { TASKS, type Task } from '../../../common/background-tasks.ts';
 import type { Failure } from '../../../common/failure-log.ts';
 import { monitorNode } from '../../config/monitors.ts';
 import { membersOf, type Facts } from '../facts.ts';
-import type { ReplicationFields } from '../member-status.ts';
+import { isEarlierCopy, type ReplicationFields } from '../member-status.ts';
 import { only, type Fields, type Problems } from '../subsystem.ts';
 import { hasLostData, type IntegrityFields } from './integrity.ts';
 import type { ProcessFields } from './process.ts';
@@ -33,6 +33,8 @@ const RECONNECT_MS = 10_000;
 
 /** Whether one of these servers does not belong to the cluster of the other. */
 const areStrangers = (ends: readonly Status[], facts: Facts<Status>): boolean =>
+  // The others know its address under another id.
+  facts.running.some((server) => isEarlierCopy(server, facts.servers)) ||
   ends.some((server) => hasLostData(server, facts) || server.waiting.startsWith('to be stopped')) ||
   new Set(ends.flatMap(({ clusterId }) => clusterId || [])).size > 1;
 
