@@ -1,5 +1,7 @@
 /** `kvraft settle`: an operator decides what a `redis-server` cannot prove, which is whose data counts. */
 import { counted } from '../../base/counted.ts';
+import { poll } from '../../base/retry.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Settlement, SettleRequest } from '../../server/protocols/redis/replication.ts';
 import type { PeerPort } from '../admin/peer-port.ts';
 import type { Change } from '../change.ts';
@@ -7,6 +9,7 @@ import { refused } from '../refused.ts';
 
 /** To give up its files, a primary reads them for its replicas. */
 const SETTLE_MS_MAX = 600_000;
+const RESTARTING = { delayMs: 100, timeoutMs: 30_000 } as const;
 
 export interface Settling extends Change {
   readonly keep: 'cluster' | 'files' | undefined;
@@ -31,7 +34,7 @@ function consequences(
   if (keep === 'files')
     return [
       `The server loads ${files}, which replaces the data of the whole cluster.`,
-      'Every server moves its present data to kvraft/replaced, with all writes that those files lack.',
+      `The cluster has ${counted(keys.own ?? 0, 'key')}. Every server moves that data to kvraft/replaced, with all writes that the others accept until this command ends.`,
     ];
   if (gives === 'invitation')
     return [
@@ -58,9 +61,48 @@ function checkChoice({ gives, remedy, canLoadFiles }: Settlement, keep: Settling
     throw refused("--keep files applies only if Redis has changed the server's files");
 }
 
+const standingAt = (port: PeerPort) => port.ask('standing', {}).catch(() => null);
+
+type Standing = Awaited<ReturnType<typeof standingAt>>;
+
+const sizeOf = (standing: Standing): number =>
+  (standing?.voters?.length ?? 0) + (standing?.learners?.length ?? 0);
+
+/** The other members serve the earlier data until the load is complete, and they have found that out. */
+async function awaitLoad(port: PeerPort, before: Standing, reporter: Settling['reporter']): Promise<void> {
+  reporter.info('Waiting for the load.');
+  const isLoaded = async (): Promise<boolean> => {
+    const { clusterId, closed = '' } =
+      (await poll(async () => (await standingAt(port)) ?? false, RESTARTING)) ?? {};
+    const isOld = clusterId === before?.clusterId;
+    if (clusterId !== undefined && !(isOld && (await hasConflict(port))))
+      return !isOld && clusterId !== '' && closed === '';
+    throw new KvraftError(
+      'ABORTED',
+      'the server has stopped before the load was complete: read its log, start it, and repeat the command',
+      { outcome: 'unknown' },
+    );
+  };
+  await poll(isLoaded, { delayMs: RESTARTING.delayMs });
+  const count = sizeOf(before);
+  const haveJoined = async (): Promise<boolean> => sizeOf(await standingAt(port)) >= count;
+  if ((await poll(haveJoined, RESTARTING)) === undefined)
+    reporter.warn(
+      'not all servers have joined yet: until they reach this one, they can still serve the earlier data',
+    );
+}
+
+const hasConflict = (port: PeerPort): Promise<boolean> =>
+  ask(port, {}).then(
+    ({ cause }) => cause !== '',
+    () => false,
+  );
+
 export async function settle(port: PeerPort, settling: Settling): Promise<{ readonly isSettled: boolean }> {
   const { reporter, keep } = settling;
   const found = await ask(port, {});
+  if (found.cause === '' && keep === 'files')
+    throw refused("the server compares Redis's files only at its start: restart it, or use kvraft restore");
   if (found.cause === '') {
     reporter.info('This server has no conflict to settle.');
     return { isSettled: true };
@@ -70,7 +112,9 @@ export async function settle(port: PeerPort, settling: Settling): Promise<{ read
   for (const line of consequences(found, keep)) reporter.info(line);
   if (settling.isDryRun) return { isSettled: false };
   await settling.confirm();
+  const before = await standingAt(port);
   await ask(port, { conflict: found.conflict, loadsFiles: keep === 'files' });
+  if (keep === 'files') await awaitLoad(port, before, reporter);
   reporter.info('The conflict is settled. kvraft status shows when the server has the data of its cluster.');
   return { isSettled: true };
 }

@@ -8,8 +8,6 @@ export type Described = Pick<Settlement, 'cause' | 'remedy' | 'gives'>;
 
 const HERE = "in this server's container or directory";
 
-const FORKED = 'have different histories, because one of them has continued from an older copy of the data';
-
 const settledBy = (gives: Described['gives'], cause: string, effect: string): Described => ({
   cause,
   remedy: `to ${effect}, run kvraft settle ${HERE}`,
@@ -18,7 +16,7 @@ const settledBy = (gives: Described['gives'], cause: string, effect: string): De
 
 const settledThere = (cause: string): Described => ({
   cause,
-  remedy: 'run kvraft settle beside that server',
+  remedy: "run kvraft settle in that server's container or directory",
   gives: null,
 });
 
@@ -50,12 +48,12 @@ export function describeConflict(decision: Decision, own: Local, files: string):
     const recover = `if most voters of this server's cluster are gone for good, run kvraft recover ${own.serverId} ${HERE}, and then `;
     return {
       cause: `${other} belongs to another cluster, which has never had a key`,
-      remedy: `${own.hasLeader === true ? '' : recover}correct replicaof, or run kvraft settle beside that server to give it this data`,
+      remedy: `${own.hasLeader === true ? '' : recover}correct replicaof, or run kvraft settle in that server's container or directory to give it this data`,
       gives: null,
     };
   }
   if (decision.step === 'stay' && rival?.clusterId === own.clusterId) {
-    const cause = `this server and ${other} ${FORKED}`;
+    const cause = `this server and ${other} have different histories, because one of them has continued from an older copy of the data`;
     return rival.hasSoleVoter === own.hasSoleVoter ? eitherWay(cause) : settledThere(cause);
   }
   if (decision.step === 'stay') {
@@ -77,16 +75,24 @@ export function describeConflict(decision: Decision, own: Local, files: string):
       return giveWay(
         "another cluster has replaced this server's, and cannot show that it has all writes that this one has acknowledged",
       );
-    case 'diverged':
-      return giveWay(
-        own.hasLeader === true
-          ? `this server and its cluster ${FORKED}`
-          : "this server's cluster has continued from an older copy, which lacks writes that this server has",
+    case 'diverged': {
+      if (own.hasLeader === true)
+        return giveWay(
+          'this server has continued from a copy of its data from before its cluster had more voters',
+        );
+      const { remedy, ...rest } = giveWay(
+        "this server's cluster has continued from an older copy, which lacks writes that this server has",
       );
+      return { ...rest, remedy: `to keep them, see docs/recovery.md#a-server-has-diverged; ${remedy}` };
+    }
     case 'other-cluster':
       return eitherWay(`this server has data of its own, and ${other} belongs to another cluster`);
     case 'changed-files':
-      return settledBy('files', files, 'choose between them and the cluster');
+      return settledBy(
+        'files',
+        files,
+        'choose between them and the cluster (on the primary first, if it reports this too)',
+      );
     case 'lost-majority':
       return {
         cause: 'most voters have lost their data, so this server can lack acknowledged writes',
