@@ -66,5 +66,6 @@ export function localOf(
 /** The history by which other servers can determine whether this one has their writes. A quarantined state proves nothing. */
 export function historyOf({ engine, damage }: RaftReplica<unknown>): Pick<Standing, 'timeline' | 'logEnd'> {
   const { lastTerm: term, lastIndex: index } = engine.node;
-  return { timeline: damage.isQuarantined ? undefined : engine.timeline, logEnd: { term, index } };
+  // The peer protocol would turn undefined into null.
+  return { ...(!damage.isQuarantined && { timeline: engine.timeline }), logEnd: { term, index } };
 }

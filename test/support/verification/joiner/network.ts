@@ -2,6 +2,7 @@
 import type { Timer } from '#dist/base/clock.js';
 import type { Prng } from '#dist/base/prng.js';
 import { KvraftError } from '#dist/common/errors.js';
+import { pack, unpack } from '#dist/common/msgpack.js';
 import { reconnectDelayMs } from '#dist/replication/net/backoff.js';
 import { refusalOfHello, refusalOfWelcome, type PeerHello } from '#dist/replication/net/handshake.js';
 import { netLimits } from '#dist/replication/net/net-limits.js';
@@ -72,7 +73,7 @@ export class Network {
     });
   }
 
-  /** Runs `handle` in the process of a port. Its result travels as JSON. */
+  /** Runs `handle` in the process of a port. Its result is encoded as on the peer port. */
   request(from: Caller, port: Port, timeoutMs: number, handle: () => Promise<unknown>): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const timeout = from.process.after(timeoutMs, () => reject(unreachable('timed out')));
@@ -88,8 +89,8 @@ export class Network {
         if (!port.isOpen) return reset();
         handle().then(
           (result) => {
-            const text = JSON.stringify(result ?? null);
-            if (port.process.alive) reply(() => resolve(JSON.parse(text)));
+            const bytes = pack(result, 0);
+            if (port.process.alive) reply(() => resolve(unpack(bytes)));
             else reset();
           },
           (error: unknown) => {
