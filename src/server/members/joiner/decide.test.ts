@@ -132,6 +132,7 @@ const ROWS: Record<string, Row[]> = {
     ['is ahead of the one that answers', {}, [leader({ isLeader: false, appliedIndex: 9 }, timeline(9))], 'stay'],
     ['can have its addition in its log', { hasPendingEntries: true }, [leader({ appliedIndex: 10 })], 'stay'],
     ['has another history', OWN_HISTORY, [leader({}, timeline(20, 3))], 'refuse diverged'],
+    ['has another history, and its id is in use there', OWN_HISTORY, [leader(WITH_IT, timeline(20, 3))], 'refuse diverged'],
     ['has an answer from before its own addition', OWN_HISTORY, [leader({ appliedIndex: 9 }, timeline(9))], 'stay'],
     ['has an unapplied entry that the leader has replaced', { timeline: timeline(9), appliedIndex: 9 }, [leader({}, { terms: [[2, 1], [3, 10]], lastIndex: 10 })], 'refuse diverged'],
     ['is a stale voter, and a quorum is ahead', { isStale: true }, [leader(WITH_IT), follower(20)], 'rebuild removed'],

@@ -151,12 +151,14 @@ function whenExcluded(own: Local, fellows: readonly Answer[], { rebuilds }: Perm
     isEmpty(own) && rebuilds && rival !== undefined ? rebuild('unused', rival) : refuse('diverged', rival);
   if (own.doubt === 'diverged') return diverged(led[0]);
   if (own.hasLeader === true || led.length === 0) return null;
+  const leader = led.find(({ roster }) => roster.isLeader);
+  // The other history can have given this server's id to another one.
+  if (led.every((each) => isFork(own, each))) return diverged(leader ?? led[0]);
   const isReplaced =
     (own.isStale === true && hasQuorumAhead(own, led)) ||
     led.some(({ roster }) => roster.known.some((id) => isLaterIncarnation(id, own.member)));
   if (led.some(({ roster }) => roster.members.includes(own.serverId)) && !(isReplaced && rebuilds))
     return null;
-  const leader = led.find(({ roster }) => roster.isLeader);
   // Its state can be from before its addition.
   if (own.appliedIndex === 0 || own.stage === 'joining') {
     const isForgotten =
