@@ -1,6 +1,5 @@
 /** Answers the requests of other servers. The Redis port has checked that the caller is allowed to join. */
 import { invalid, messageOf } from '../../../common/errors.ts';
-import type { ServerEndpoints } from '../../../replication/net/server-address.ts';
 import { addressText } from '../../../replication/net/tcp-sockets.ts';
 import { FRESH_MS, type Joiner } from '../joiner/joiner.ts';
 import { hasCluster } from '../joiner/standing.ts';
@@ -23,14 +22,14 @@ export class Answers {
   /** The last invitation that an empty server has accepted, until it has restarted with it. */
   claim: Invitation | undefined;
   readonly #parts: AnswerParts;
-  /** When each empty server has first and last asked to join. */
+  /** When each run of an empty server has first and last asked to join. */
   readonly #applicants = new Map<string, { readonly firstMs: number; readonly lastMs: number }>();
 
   constructor(parts: AnswerParts) {
     this.#parts = parts;
   }
 
-  /** The number of empty servers that are asking to join. One that has changed its address must not count twice, so their times must overlap. */
+  /** The number of empty servers that are asking to join. One that has restarted must not count twice, so their times must overlap. */
   get applicants(): number {
     const nowMs = this.#parts.member.parts.clock.monotonicMs();
     for (const [address, { lastMs }] of this.#applicants)
@@ -50,7 +49,7 @@ export class Answers {
       case 'describe':
         return this.#describe(request.from);
       case 'join':
-        return this.#invite(request.endpoints, localHost);
+        return this.#invite(request, localHost);
       case 'claim':
         this.#accept(request.serverId, request.invitation);
         return { claimants: 0, addresses: [] };
@@ -82,10 +81,12 @@ export class Answers {
     return description;
   }
 
-  async #invite({ host, logPort: port }: ServerEndpoints, localHost: string): Promise<Invitation> {
+  async #invite({ endpoints, run = '' }: Exchanges['join'][0], localHost: string): Promise<Invitation> {
     const { member, joiner, whyClosed } = this.#parts;
     const { network, clock, logger } = member.parts;
+    const { host, logPort: port } = endpoints;
     const address = addressText({ host, port });
+    const lastMs = clock.monotonicMs();
     const cause = await network.whyUnreachable({ host, port });
     if (cause !== null) {
       const reason = `it cannot connect back to this server at ${address} (${cause}): open that port to the other servers, or set replica-announce-ip and replica-announce-port`;
@@ -93,9 +94,9 @@ export class Answers {
       throw invalid(reason);
     }
     logger.succeeded('replica-files', { step: host });
-    const lastMs = clock.monotonicMs();
-    const { firstMs = lastMs } = this.#applicants.get(address) ?? {};
-    if (this.#applicants.size < CALLERS_MAX) this.#applicants.set(address, { firstMs, lastMs });
+    const key = `${address} ${run}`;
+    const { firstMs = lastMs } = this.#applicants.get(key) ?? {};
+    if (this.#applicants.size < CALLERS_MAX) this.#applicants.set(key, { firstMs, lastMs });
     joiner.check();
     if (member.isOver || !hasCluster(member.local)) throw invalid('it has not joined a cluster itself');
     // The new replica would serve what this server does not.

@@ -33,7 +33,8 @@ export interface Description extends Pick<Invitation, 'addresses' | 'loaded'> {
 export interface Exchanges {
   /** `from` exists since release 7. */
   describe: [request: { readonly from?: Introduction | undefined }, response: Description];
-  join: [request: { readonly endpoints: ServerEndpoints }, response: Invitation];
+  /** `run` differs after each start of the caller. Since release 7. */
+  join: [request: { readonly endpoints: ServerEndpoints; readonly run?: string }, response: Invitation];
   /** A member invites an empty server that it has found at the address of another member. Only release 6 reads the response. */
   claim: [
     request: { readonly serverId: number; readonly invitation: Invitation },
@@ -79,7 +80,7 @@ function isRequest(value: Request | null): boolean {
     case 'describe':
       return value.from === undefined || isIntroduction(value.from);
     case 'join':
-      return isEndpoints(value.endpoints);
+      return isEndpoints(value.endpoints) && (value.run === undefined || isText(value.run));
     case 'claim':
       return Number.isSafeInteger(value.serverId) && isInvitation(value.invitation);
     case 'refuse':

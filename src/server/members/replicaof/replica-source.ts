@@ -409,7 +409,10 @@ export class ReplicaSource implements Source {
     using contact = await network.connect(address);
     if (this.#files.difference !== '')
       return void (await contact.ask('refuse', { host: member.endpoints.host, reason: this.#filesText }));
-    const invitation = await contact.ask('join', { endpoints: member.endpoints });
+    const invitation = await contact.ask('join', {
+      endpoints: member.endpoints,
+      run: member.local.clusterId,
+    });
     if (config.primary !== null) member.remember({ met: { address: addressText(address), serverId } });
     return invitation;
   }

@@ -222,9 +222,13 @@ export const INCIDENTS = {
         await operator.wipe(container);
         world.start(container);
       }
+      const first = containers[1]!.ip;
       for (let count = 0; count < containers.length; count++) {
         await world.pass(world.prng.below(1_500));
         await operator.remove(containers[1]!);
+        // It often returns to its first address.
+        if (count % 2 === 1 && world.prng.chance(0.5) && world.containers.every(({ ip }) => ip !== first))
+          containers[1]!.ip = first;
         world.start(containers[1]!);
       }
     },
