@@ -129,10 +129,9 @@ type Led = Answer & { readonly roster: Roster };
 
 /** Whether a quorum of other voters has applied more than this server's log has. */
 function hasQuorumAhead({ serverId, logEnd, acknowledged }: Local, led: readonly Led[]): boolean {
-  const isAhead = ({ timeline }: Answer): boolean =>
-    timeline !== undefined &&
-    timeline.lastIndex > (logEnd?.index ?? Infinity) &&
-    holds(timeline, acknowledged) === true;
+  const isAhead = ({ roster, timeline }: Led): boolean =>
+    roster.appliedIndex > (logEnd?.index ?? Infinity) &&
+    (timeline === undefined || holds(timeline, acknowledged) !== false);
   const ahead = led.filter(isAhead).map((each) => each.serverId);
   const { voters = [] } = led.find(({ roster }) => roster.isLeader)?.roster ?? {};
   return 2 * voters.filter((id) => id !== serverId && ahead.includes(id)).length > voters.length;
@@ -153,7 +152,13 @@ function whenExcluded(own: Local, fellows: readonly Answer[], { rebuilds }: Perm
   if (own.hasLeader === true || led.length === 0) return null;
   const leader = led.find(({ roster }) => roster.isLeader);
   // The other history can have given this server's id to another one.
-  if (led.every((each) => isFork(own, each))) return diverged(leader ?? led[0]);
+  if (led.every((each) => isFork(own, each))) {
+    // This server's own side can be holding an election.
+    const side = [own, ...fellows.filter((each) => each.timeline !== undefined && !isFork(own, each))];
+    const hasQuorum =
+      own.members.length > 0 && hasQuorumWithout(own, (id) => !side.some(({ serverId }) => serverId === id));
+    return hasQuorum ? null : diverged(leader ?? led[0]);
+  }
   const isReplaced =
     (own.isStale === true && hasQuorumAhead(own, led)) ||
     led.some(({ roster }) => roster.known.some((id) => isLaterIncarnation(id, own.member)));
@@ -176,15 +181,17 @@ function whenExcluded(own: Local, fellows: readonly Answer[], { rebuilds }: Perm
     return leader !== undefined && (isFork(own, leader) || excludes(leader, own.acknowledged))
       ? diverged(leader)
       : null;
-  // Where the timeline says nothing, Raft's guarantee is the proof. A sole voter can be an older copy, so it must have
-  // sent this server its removal.
-  const isCovered =
-    !own.members.includes(own.serverId) || own.electorates.every((voters) => voters.length > 1);
-  const isProven =
-    isEmpty(own) ||
-    (informed.timeline !== undefined && holds(informed.timeline, own.acknowledged) === true) ||
-    (informed.roster.known.includes(own.member) && isCovered);
-  return rebuilds && isProven ? rebuild('removed', informed) : refuse('removed', informed);
+  const isHeld =
+    isEmpty(own) || (informed.timeline !== undefined && holds(informed.timeline, own.acknowledged) === true);
+  // Where the timeline says nothing, Raft's guarantee is the proof. That does not cover a sole voter, which can be an older copy.
+  const isKnown = informed.roster.known.includes(own.member);
+  if (rebuilds && (isHeld || (isKnown && own.electorates.every((voters) => voters.length > 1))))
+    return rebuild('removed', informed);
+  // The last server that is scaled away leaves a sole voter, and must be able to return below cluster version 7.
+  const hasLeft = isKnown && !own.members.includes(own.serverId);
+  return rebuilds && hasLeft
+    ? { step: 'rebuild', reason: 'removed', successor: informed, keeps: true }
+    : refuse('removed', informed);
 }
 
 /**
