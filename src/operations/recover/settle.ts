@@ -54,7 +54,7 @@ function checkChoice({ gives, remedy, canLoadFiles }: Settlement, keep: Settling
   if (gives === null) throw refused(remedy);
   const toLoad = canLoadFiles
     ? '--keep files to load them instead'
-    : 'to use them instead, run kvraft settle --keep files beside a member that has them and starts without replicaof';
+    : 'to use them instead, run kvraft settle --keep files in the container or directory of a member that has them and starts without replicaof';
   if (gives === 'files' && (keep === undefined || (keep === 'files' && !canLoadFiles)))
     throw refused(`add --keep cluster to give up Redis's files, or ${toLoad}`);
   if (gives !== 'files' && keep === 'files')
@@ -71,17 +71,17 @@ const sizeOf = (standing: Standing): number =>
 /** The other members serve the earlier data until the load is complete, and they have found that out. */
 async function awaitLoad(port: PeerPort, before: Standing, reporter: Settling['reporter']): Promise<void> {
   reporter.info('Waiting for the load.');
+  // The server has another cluster from its restart on, unless it has returned to its earlier data.
+  const loading = async (): Promise<Standing | false> => {
+    const now = await standingAt(port);
+    return now !== null && now.clusterId !== before?.clusterId && now;
+  };
   const isLoaded = async (): Promise<boolean> => {
-    const { clusterId, closed = '' } =
-      (await poll(async () => (await standingAt(port)) ?? false, RESTARTING)) ?? {};
-    const isOld = clusterId === before?.clusterId;
-    if (clusterId !== undefined && !(isOld && (await hasConflict(port))))
-      return !isOld && clusterId !== '' && closed === '';
-    throw new KvraftError(
-      'ABORTED',
-      'the server has stopped before the load was complete: read its log, start it, and repeat the command',
-      { outcome: 'unknown' },
-    );
+    const now = await poll(loading, RESTARTING);
+    if (now != null) return now.clusterId !== '' && now.closed === '';
+    const message =
+      'the load has not completed: read the log of the server, start it, and repeat the command';
+    throw new KvraftError('ABORTED', message, { outcome: 'unknown' });
   };
   await poll(isLoaded, { delayMs: RESTARTING.delayMs });
   const count = sizeOf(before);
@@ -91,12 +91,6 @@ async function awaitLoad(port: PeerPort, before: Standing, reporter: Settling['r
       'not all servers have joined yet: until they reach this one, they can still serve the earlier data',
     );
 }
-
-const hasConflict = (port: PeerPort): Promise<boolean> =>
-  ask(port, {}).then(
-    ({ cause }) => cause !== '',
-    () => false,
-  );
 
 export async function settle(port: PeerPort, settling: Settling): Promise<{ readonly isSettled: boolean }> {
   const { reporter, keep } = settling;
@@ -112,7 +106,8 @@ export async function settle(port: PeerPort, settling: Settling): Promise<{ read
   for (const line of consequences(found, keep)) reporter.info(line);
   if (settling.isDryRun) return { isSettled: false };
   await settling.confirm();
-  const before = await standingAt(port);
+  const before = await port.ask('standing', {});
+  if (before === null) throw refused('the server is restarting: repeat the command');
   await ask(port, { conflict: found.conflict, loadsFiles: keep === 'files' });
   if (keep === 'files') await awaitLoad(port, before, reporter);
   reporter.info('The conflict is settled. kvraft status shows when the server has the data of its cluster.');

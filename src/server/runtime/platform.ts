@@ -40,7 +40,7 @@ export interface Platform extends Storage, RepairHost {
 export const nodePlatform: Platform = {
   ...nodeStorage,
   freeIn,
-  removeLarge: (path) => rm(path, { recursive: true }),
+  removeLarge: (path) => rm(path, { recursive: true, force: true }),
   bytesIn,
   holdDescriptors: (logger) => new SpareDescriptors(logger),
   lock: lockDirectory,

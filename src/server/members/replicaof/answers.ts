@@ -32,8 +32,8 @@ export class Answers {
   /** The number of empty servers that are asking to join. One that has restarted must not count twice, so their times must overlap. */
   get applicants(): number {
     const nowMs = this.#parts.member.parts.clock.monotonicMs();
-    for (const [address, { lastMs }] of this.#applicants)
-      if (nowMs - lastMs > FRESH_MS) this.#applicants.delete(address);
+    for (const [key, { lastMs }] of this.#applicants)
+      if (nowMs - lastMs > FRESH_MS) this.#applicants.delete(key);
     const all = [...this.#applicants.values()];
     const askingAt = (atMs: number): number =>
       all.filter(({ firstMs, lastMs }) => firstMs <= atMs && atMs <= lastMs).length;

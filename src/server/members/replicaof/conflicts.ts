@@ -61,7 +61,8 @@ export function describeConflict(decision: Decision, own: Local, files: string):
     if (rival?.isSource === true) return eitherWay(cause);
     return {
       cause: `${cause}, but expects this server to be a member of it`,
-      remedy: 'correct its replicaof, or run kvraft settle beside the server whose data does not count',
+      remedy:
+        'correct its replicaof, or run kvraft settle in the container or directory of the server whose data does not count',
       // With other members, this server would leave a cluster that keeps serving.
       gives: own.members.length === 1 ? 'data' : null,
     };

@@ -34,7 +34,7 @@ const RECONNECT_MS = 10_000;
 /** Whether one of these servers does not belong to the cluster of the other. */
 const areStrangers = (ends: readonly Status[], facts: Facts<Status>): boolean =>
   // The others know its address under another id.
-  facts.running.some((server) => isEarlierCopy(server, facts.servers)) ||
+  (ends.length < 2 ? facts.running : ends).some((server) => isEarlierCopy(server, facts.servers)) ||
   ends.some((server) => hasLostData(server, facts) || server.waiting.startsWith('to be stopped')) ||
   new Set(ends.flatMap(({ clusterId }) => clusterId || [])).size > 1;
 
