@@ -114,8 +114,8 @@ export const isEarlierCopy = (
   server: ReplicationFields & { readonly failures?: readonly Failure[] | undefined },
   servers: readonly MemberRow<ReplicationFields>[],
 ): boolean =>
-  server.voters.length === 1 &&
   server.failures?.some(({ task }) => task === 'conflict') === true &&
+  server.voters.length === 1 &&
   servers.some((row) => row.up && row.clusterId === server.clusterId && row.voters.length > 1);
 
 /** The servers that are up, most up-to-date first. The term of an excluded server can belong to another history. */
