@@ -139,6 +139,8 @@ const ROWS: Record<string, Row[]> = {
     ['has an unapplied entry that the leader has replaced', { timeline: timeline(9), appliedIndex: 9 }, [leader({}, { terms: [[2, 1], [3, 10]], lastIndex: 10 })], 'refuse diverged'],
     ['is a stale voter, and a quorum is ahead', { isStale: true }, [leader(WITH_IT), follower(20)], 'rebuild removed'],
     ['is a stale voter, and only the leader is ahead', { isStale: true }, [leader(WITH_IT), follower(9)], 'stay'],
+    ['hears the leader of a copy, and its own', OWN_HISTORY, [leader(WITH_IT, timeline(20, 3)), { ...leader(), serverId: 3 }], 'rebuild removed'],
+    ['hears a follower of a copy, which has replaced its id', OWN_HISTORY, [leader(WITH_IT), { ...leader({ isLeader: false, known: [memberId(1, 2)] }, timeline(20, 3)), serverId: 2 }], 'stay'],
     ['has a verdict', { doubt: 'diverged' }, [leader()], 'refuse diverged'],
     ['is joining, and expected', { appliedIndex: 0 }, [leader({ entries: [{ id: 1, at: null }] })], 'stay'],
     ['is joining, has a state, and is expected', { stage: 'joining' }, [leader({ entries: [{ id: 1, at: null }] })], 'stay'],

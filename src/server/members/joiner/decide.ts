@@ -5,6 +5,7 @@
  * address only ever shows that a volume is lost.
  */
 import { isSameEndpoints } from '../../../replication/net/server-address.ts';
+import { voteResult } from '../../../replication/raft/quorum.ts';
 import { serverOf } from '../../../replication/raft/types.ts';
 import { isLaterIncarnation } from '../../../replication/replica/members/membership.ts';
 import { contradicts, holds, type LogPosition } from '../../../replication/replica/members/timeline.ts';
@@ -69,7 +70,7 @@ const rebuild = (reason: Rebuild['reason'], successor?: Answer): Decision => ({
 export const isEmpty = ({ isUnused, hasPendingEntries }: Local): boolean => isUnused && !hasPendingEntries;
 
 const hasQuorumWithout = ({ electorates }: Local, isMissing: (id: number) => boolean): boolean =>
-  electorates.every((voters) => 2 * voters.filter(isMissing).length < voters.length);
+  electorates.every((voters) => voteResult(voters, (id) => !isMissing(id)) === 'won');
 
 export function decide(own: Local, answers: readonly Answer[], permissions: Permissions): Decision {
   const current = answers.filter(({ clusterId }) => !answers.some((each) => replaces(each, clusterId)));
@@ -79,7 +80,8 @@ export function decide(own: Local, answers: readonly Answer[], permissions: Perm
   return (
     whenUnused(own, strangers, permissions) ??
     whenSuperseded(own, answers, permissions) ??
-    whenExcluded(own, fellows, permissions) ??
+    whenDiverged(own, fellows, permissions) ??
+    whenRemoved(own, fellows, permissions) ??
     whenVolumesAreLost(own, fellows, answers, permissions) ??
     besideOthers(own, strangers, answers, permissions)
   );
@@ -127,14 +129,17 @@ function whenSuperseded(own: Local, answers: readonly Answer[], { rebuilds }: Pe
 
 type Led = Answer & { readonly roster: Roster };
 
+/** Only a server that hears a leader knows the current members and history. */
+const isLed = (each: Answer): each is Led => each.hasLeader === true && each.roster !== undefined;
+
 /** Whether a quorum of other voters has applied more than this server's log has. */
 function hasQuorumAhead({ serverId, logEnd, acknowledged }: Local, led: readonly Led[]): boolean {
   const isAhead = ({ roster, timeline }: Led): boolean =>
     roster.appliedIndex > (logEnd?.index ?? Infinity) &&
     (timeline === undefined || holds(timeline, acknowledged) !== false);
   const ahead = led.filter(isAhead).map((each) => each.serverId);
-  const { voters = [] } = led.find(({ roster }) => roster.isLeader)?.roster ?? {};
-  return 2 * voters.filter((id) => id !== serverId && ahead.includes(id)).length > voters.length;
+  const voters = led.find(({ roster }) => roster.isLeader)?.roster.voters;
+  return voters !== undefined && voteResult(voters, (id) => id !== serverId && ahead.includes(id)) === 'won';
 }
 
 /** Whether a history can never hold an entry. One that only ends before it can be an outdated answer. */
@@ -143,22 +148,30 @@ function excludes({ timeline }: Answer, entry: LogPosition): boolean {
   return timeline.lastIndex >= entry.index || (timeline.terms.at(-1)?.[0] ?? 0) > entry.term;
 }
 
-/** Only a server that hears a leader knows the current members. */
-function whenExcluded(own: Local, fellows: readonly Answer[], { rebuilds }: Permissions): Decision | null {
-  const led = fellows.filter((each): each is Led => each.hasLeader === true && each.roster !== undefined);
+const hasOtherHistory = (own: Local, other: Answer): boolean =>
+  isFork(own, other) || excludes(other, own.acknowledged);
+
+/** One side has continued from an older copy of the data, and only the other side has a leader. */
+function whenDiverged(own: Local, fellows: readonly Answer[], { rebuilds }: Permissions): Decision | null {
+  const led = fellows.filter(isLed);
   const diverged = (rival?: Answer): Decision =>
     isEmpty(own) && rebuilds && rival !== undefined ? rebuild('unused', rival) : refuse('diverged', rival);
   if (own.doubt === 'diverged') return diverged(led[0]);
+  const rivals = led.filter((each) => hasOtherHistory(own, each));
+  const side = fellows.filter((each) => each.timeline !== undefined && !hasOtherHistory(own, each));
+  if (own.hasLeader === true || rivals.length === 0 || side.some(({ roster }) => roster?.isLeader))
+    return null;
+  // This server's own side can be holding an election.
+  const isMissing = (id: number): boolean => ![own, ...side].some(({ serverId }) => serverId === id);
+  if (own.members.length > 0 && hasQuorumWithout(own, isMissing)) return null;
+  return diverged(rivals.find(({ roster }) => roster.isLeader) ?? rivals[0]);
+}
+
+/** The cluster has removed or replaced this server. Another history is no evidence: it can have given the id to another server. */
+function whenRemoved(own: Local, fellows: readonly Answer[], { rebuilds }: Permissions): Decision | null {
+  const led = fellows.filter(isLed).filter((each) => !hasOtherHistory(own, each));
   if (own.hasLeader === true || led.length === 0) return null;
   const leader = led.find(({ roster }) => roster.isLeader);
-  // The other history can have given this server's id to another one.
-  if (led.every((each) => isFork(own, each))) {
-    // This server's own side can be holding an election.
-    const side = [own, ...fellows.filter((each) => each.timeline !== undefined && !isFork(own, each))];
-    const hasQuorum =
-      own.members.length > 0 && hasQuorumWithout(own, (id) => !side.some(({ serverId }) => serverId === id));
-    return hasQuorum ? null : diverged(leader ?? led[0]);
-  }
   const isReplaced =
     (own.isStale === true && hasQuorumAhead(own, led)) ||
     led.some(({ roster }) => roster.known.some((id) => isLaterIncarnation(id, own.member)));
@@ -177,10 +190,7 @@ function whenExcluded(own: Local, fellows: readonly Answer[], { rebuilds }: Perm
   // A server that is behind this one may not know of this one's addition yet, which can also be among its pending entries.
   const indexMin = own.appliedIndex + Number(own.hasPendingEntries);
   const informed = led.find((each) => each.roster.appliedIndex >= indexMin && !lacksWrites(each));
-  if (informed === undefined)
-    return leader !== undefined && (isFork(own, leader) || excludes(leader, own.acknowledged))
-      ? diverged(leader)
-      : null;
+  if (informed === undefined) return null;
   const isHeld =
     isEmpty(own) || (informed.timeline !== undefined && holds(informed.timeline, own.acknowledged) === true);
   // Where the timeline says nothing, Raft's guarantee is the proof. That does not cover a sole voter, which can be an older copy.

@@ -1,6 +1,7 @@
 /** What the joiner sees of its own server. Everything here is in memory, so it is cheap, and outlasts a stop. */
 import type { Transport } from '../../../replication/net/transport.ts';
-import { generationOf, serverOf } from '../../../replication/raft/types.ts';
+import { soleVoter } from '../../../replication/raft/confchange/apply.ts';
+import { generationOf, NO_MEMBER, serverOf } from '../../../replication/raft/types.ts';
 import type { Identity } from '../../../replication/replica/members/identity.ts';
 import { membersOf } from '../../../replication/replica/members/membership.ts';
 import type { Verdicts } from '../../../replication/replica/integrity/verdicts.ts';
@@ -49,7 +50,7 @@ export function localOf(
     isUnused: writeCount === 0,
     keys: keyCount,
     hasLeader: replica.leaderServer() !== null,
-    hasSoleVoter: conf.voters.length === 1 && conf.votersOutgoing.length <= 1,
+    hasSoleVoter: soleVoter(conf) !== NO_MEMBER,
     isLeader: replica.isLeader,
     lastWrite: changedTerm == null ? logEnd : { term: changedTerm, index: changedIndex },
     electorates: [conf.voters, conf.votersOutgoing].flatMap((each) =>
