@@ -69,6 +69,13 @@ test('a majority does not count if only a spare has the end of the joint configu
   );
 });
 
+test('a leader whose log ends with its own removal needs no recovery until that is committed', () => {
+  const leaving = { ...own, lastIndex: 11, commitIndex: 10, conf: { ...NO_CONF, voters: [1] } };
+  const other = peer(1, { conf: { ...NO_CONF, voters: [own.member, 1] } });
+  assert.match(objection([other], { own: leaving }), /enough members/);
+  assert.equal(objection([other], { own: { ...leaving, commitIndex: 11 } }), '');
+});
+
 test('a stopped server that the view service would appoint needs no recovery', () => {
   const service = {
     clusterId: 'old',

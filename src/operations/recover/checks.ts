@@ -1,4 +1,6 @@
 /** Decides from the responses of the other members whether a server should be recovered. */
+import { isVoter } from '../../replication/raft/confchange/apply.ts';
+import { jointVoteResult } from '../../replication/raft/quorum.ts';
 import { serverOf, type MemberId } from '../../replication/raft/types.ts';
 import { successorOf } from '../../server/recovery/superseded.ts';
 import type { Survivor } from '../../server/recovery/survivor.ts';
@@ -108,17 +110,18 @@ function canElect(own: Survivor, peers: readonly Peer[]): boolean {
   const hasVote = (voter: MemberId, candidate?: Survivor): boolean =>
     older.includes(serverOf(voter)) ||
     survivors.some((each) => each.member === voter && compareLogs(each, candidate ?? each) <= 0);
+  // A leader stays a candidate until its own removal is committed, because the others can need its log.
+  const isCandidate = ({ member, conf, commitIndex, lastIndex }: Survivor): boolean =>
+    isVoter(conf, member) ||
+    (commitIndex < lastIndex && survivors.some((each) => isVoter(each.conf, member)));
   const wins = (candidate: Survivor): boolean =>
-    [...candidate.conf.voters, ...candidate.conf.votersOutgoing].includes(candidate.member) &&
-    hasMajority(candidate.conf, (voter) => hasVote(voter, candidate));
+    isCandidate(candidate) && hasMajority(candidate.conf, (voter) => hasVote(voter, candidate));
   return hasMajority(own.conf, hasVote) && (older.length > 0 || survivors.some(wins));
 }
 
-function hasMajority(conf: Survivor['conf'], survives: (voter: MemberId) => boolean): boolean {
-  const isMajority = (voters: readonly MemberId[]): boolean =>
-    2 * voters.filter((voter) => survives(voter)).length > voters.length;
-  return isMajority(conf.voters) && (conf.votersOutgoing.length === 0 || isMajority(conf.votersOutgoing));
-}
+/** The servers of a primary/backup cluster have no voters. */
+const hasMajority = (conf: Survivor['conf'], survives: (voter: MemberId) => boolean): boolean =>
+  conf.voters.length > 0 && jointVoteResult(conf, survives) === 'won';
 
 /** Whether the view service has a primary, or would appoint this server if it were running. */
 function canStartView(
