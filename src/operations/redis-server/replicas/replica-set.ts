@@ -23,6 +23,7 @@ import type { ConfiguredUsers } from '../configured-users.ts';
 import type { Translation } from '../translate.ts';
 import { differences, isEdited, isUnanimous } from './shared-config.ts';
 
+const UNKNOWN_PRIMARY: Endpoint = { host: '?', port: 0 };
 const SETTINGS_EVERY_MS = 1_000;
 const HANDING_OVER = { delayMs: 50, timeoutMs: 3_000 } as const;
 
@@ -75,9 +76,11 @@ export class ReplicaSet implements Replication {
   get awaitedPrimary(): Endpoint | null {
     const { member, isRefusing } = this.#source;
     const { stage, invitation } = member.record;
-    if (stage === 'alone' || stage === 'member') return isRefusing ? member.primary : null;
-    const { host = '?', logPort: port = 0 } = invitation?.addresses[0] ?? {};
-    return member.primary ?? { host, port };
+    if (stage === 'alone' || stage === 'member')
+      // A leader that serves nothing must not call itself the master.
+      return isRefusing ? (member.primary ?? (member.local.isLeader ? UNKNOWN_PRIMARY : null)) : null;
+    const [inviter] = invitation?.addresses ?? [];
+    return member.primary ?? (inviter ? { host: inviter.host, port: inviter.logPort } : UNKNOWN_PRIMARY);
   }
 
   /** One server saves for all. If `replicaof` does not lead to a primary, there may be none, so this one does. */
