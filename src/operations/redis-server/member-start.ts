@@ -7,6 +7,7 @@ import type { Invitation } from '../../server/members/replicaof/messages.ts';
 import type { RunningServer, ServerSetup } from '../../server/runtime/setup.ts';
 import { planLoad, type LoadPlan } from './first-load.ts';
 import { memberFiles, NO_CHANGED_FILES } from './replicas/member-files.ts';
+import { endpointsAt } from './replicas/own-address.ts';
 import { ReplicaSet, type ReplicaSetParts } from './replicas/replica-set.ts';
 import type { Volume } from './volume.ts';
 
@@ -27,7 +28,6 @@ export interface Launcher {
   readonly usesTls: boolean;
   /** The address of this machine that has replaced an earlier one. */
   successorOf(host: string): string;
-  endpointsAt: ReplicaConfig['endpointsAt'];
   /** Writes the configuration of the server, and returns the function that starts it. */
   prepare(announced: ServerSetup['announced']): Promise<() => Promise<Launched>>;
 }
@@ -54,7 +54,7 @@ export async function startMember(setup: MemberSetup, launcher: Launcher): Promi
   const { stage, host: earlier } = volume.member;
   const host = earlier === undefined ? null : launcher.successorOf(earlier);
   const isMember = stage === 'member' || stage === 'joining';
-  const launch = await launcher.prepare(isMember ? launcher.endpointsAt(host ?? 'localhost') : undefined);
+  const launch = await launcher.prepare(isMember ? endpointsAt(host ?? 'localhost', translation) : undefined);
   const isPrimary = !hasPrimary && (stage === 'alone' || stage === 'member');
   const plan = isPrimary ? await planLoad(volume, translation, logger) : null;
   const hasOwnFiles = plan !== null || (isPrimary && stage === 'alone');

@@ -27,7 +27,7 @@ import { startMember, type Launcher, type MemberSetup, type Run } from './member
 import { redisSource } from './own-server.ts';
 import { credentialsOf, networkOf } from './replicas/contact.ts';
 import { isCache, replicaConfigOf } from './replicas/replica-config.ts';
-import { endpointsAt, successorOf } from './replicas/own-address.ts';
+import { successorOf } from './replicas/own-address.ts';
 import { Saves } from './saves.ts';
 import type { Translation } from './translate.ts';
 import { setUsers } from './users.ts';
@@ -180,7 +180,6 @@ function launcherOf(
     prepare,
     usesTls: credentials.tls !== null,
     successorOf: (host) => successorOf(host, interfaces()),
-    endpointsAt: (host) => endpointsAt(host, translation),
   };
 }
 

@@ -14,7 +14,6 @@ import {
   type MemberSetup,
   type Run,
 } from '#dist/operations/redis-server/member-start.js';
-import { endpointsAt } from '#dist/operations/redis-server/replicas/own-address.js';
 import { replicaConfigOf } from '#dist/operations/redis-server/replicas/replica-config.js';
 import { translate, type Translation } from '#dist/operations/redis-server/translate.js';
 import { Volume } from '#dist/operations/redis-server/volume.js';
@@ -359,7 +358,6 @@ export class Container implements Machine {
       prepare,
       usesTls: false,
       successorOf: () => this.ip!,
-      endpointsAt: (ip) => endpointsAt(ip, setup.translation),
     };
   }
 
