@@ -22,8 +22,8 @@ export class Answers {
   /** The last invitation that an empty server has accepted, until it has restarted with it. */
   claim: Invitation | undefined;
   readonly #parts: AnswerParts;
-  /** When each run of an empty server has first and last asked to join. */
-  readonly #applicants = new Map<string, { readonly firstMs: number; readonly lastMs: number }>();
+  /** When each run of an empty server has first and last asked to join, and when this server has last reached it. */
+  readonly #applicants = new Map<string, Record<'firstMs' | 'lastMs' | 'reachedMs', number>>();
 
   constructor(parts: AnswerParts) {
     this.#parts = parts;
@@ -32,8 +32,8 @@ export class Answers {
   /** The number of empty servers that are asking to join. One that has restarted must not count twice, so their times must overlap. */
   get applicants(): number {
     const nowMs = this.#parts.member.parts.clock.monotonicMs();
-    for (const [key, { lastMs }] of this.#applicants)
-      if (nowMs - lastMs > FRESH_MS) this.#applicants.delete(key);
+    for (const [key, { reachedMs }] of this.#applicants)
+      if (nowMs - reachedMs > FRESH_MS) this.#applicants.delete(key);
     const all = [...this.#applicants.values()];
     const askingAt = (atMs: number): number =>
       all.filter(({ firstMs, lastMs }) => firstMs <= atMs && atMs <= lastMs).length;
@@ -96,7 +96,8 @@ export class Answers {
     logger.succeeded('replica-files', { step: host });
     const key = `${address} ${run}`;
     const { firstMs = lastMs } = this.#applicants.get(key) ?? {};
-    if (this.#applicants.size < CALLERS_MAX) this.#applicants.set(key, { firstMs, lastMs });
+    if (this.#applicants.size < CALLERS_MAX)
+      this.#applicants.set(key, { firstMs, lastMs, reachedMs: clock.monotonicMs() });
     joiner.check();
     if (member.isOver || !hasCluster(member.local)) throw invalid('it has not joined a cluster itself');
     // The new replica would serve what this server does not.
