@@ -13,6 +13,8 @@ import {
 
 /** A server without a leader asks the others at once, and then at doubling intervals, because they may be holding an election. */
 export const SURVEY_MS = { first: 100, max: 1_000 } as const;
+/** The loss of a leader counts only after this time, in which the server's own side answers or elects another. */
+const ELECTION_MS = 1_000;
 /** A server with a leader only checks that it still has one. */
 const CHECK_EVERY_MS = 4_000;
 /** An answer counts for this long, unless it is repeated. */
@@ -56,6 +58,7 @@ export class Joiner {
   #surveyMs: number = SURVEY_MS.first;
   #identity: string | undefined;
   #hadLeader = false;
+  #leaderLostMs = -Infinity;
   #isActing = false;
   #isStopped = false;
 
@@ -101,11 +104,16 @@ export class Joiner {
     const identity = `${own.clusterId} ${own.member}`;
     if ((this.#identity ?? identity) !== identity) this.#heard.clear();
     this.#identity = identity;
-    if (this.#hadLeader && own.hasLeader !== true) this.hurry();
+    const nowMs = this.#clock.monotonicMs();
+    if (this.#hadLeader && own.hasLeader !== true) {
+      this.#leaderLostMs = nowMs;
+      this.hurry();
+    }
     this.#hadLeader = own.hasLeader === true;
     const answers = this.answers(own).map(({ answer }) => answer);
     const hasFellow = answers.some(({ clusterId }) => clusterId === own.clusterId);
-    const whole = hasFellow ? { ...own, timeline: source.timeline() } : own;
+    const hasLeader = this.#hadLeader || nowMs - this.#leaderLostMs < ELECTION_MS;
+    const whole = { ...own, hasLeader, ...(hasFellow && { timeline: source.timeline() }) };
     const decision = decide(whole, answers, source.permissions);
     source.report(decision, own);
     if (this.#isActing) return;
