@@ -136,7 +136,7 @@ export class ConfiguredSource implements Source {
     const cause =
       own.stage === 'waiting'
         ? 'this server has no data'
-        : "the cluster has all of this server's writes, but does not accept its data";
+        : "the cluster no longer accepts this server's data";
     logger.info(admission.joins, `${cause}: joining its cluster as a new member`);
     await restart(admission.joins, isStillSafe);
   }

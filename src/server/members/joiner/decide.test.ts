@@ -124,7 +124,8 @@ const ROWS: Record<string, Row[]> = {
   'a server that its leader does not contact': [
     ['is a member', {}, [leader({ members: [0, 1, 2] })], 'stay'],
     ['was removed', {}, [leader()], 'rebuild removed'],
-    ['was removed before the timeline began', {}, [unproven({ known: [OWN.member] })], 'rebuild removed'],
+    ['was removed before the timeline began', {}, [unproven({ known: [OWN.member] })], 'rebuild removed, keeping'],
+    ['hears that only from a quarantined server', {}, [{ ...leader({ known: [OWN.member] }), timeline: undefined }], 'stay'],
     ['is unknown to a history that proves nothing', {}, [unproven({})], 'refuse removed'],
     ['was removed by a sole voter without proof', { electorates: [[0]] }, [unproven({ known: [OWN.member] })], 'refuse removed'],
     ['has applied its removal, which left a sole voter', { members: [0], electorates: [[0]] }, [unproven({ known: [OWN.member] })], 'rebuild removed, keeping'],
@@ -134,7 +135,7 @@ const ROWS: Record<string, Row[]> = {
     ['has another history', OWN_HISTORY, [leader({}, timeline(20, 3))], 'refuse diverged'],
     ['has another history, and its id is in use there', OWN_HISTORY, [leader(WITH_IT, timeline(20, 3))], 'refuse diverged'],
     ['hears only the leader of a copy during an election', OWN_HISTORY, [leader(WITH_IT, timeline(20, 3)), fellow(2, { timeline: timeline(10) })], 'stay'],
-    ['is a stale voter below cluster version 7', { isStale: true }, [unproven({ ...WITH_IT, known: [OWN.member] }), { ...follower(20), timeline: undefined }], 'rebuild removed'],
+    ['is a stale voter below cluster version 7', { isStale: true }, [unproven({ ...WITH_IT, known: [OWN.member] }), { ...follower(20), timeline: undefined, logEnd: undefined }], 'rebuild removed, keeping'],
     ['has an answer from before its own addition', OWN_HISTORY, [leader({ appliedIndex: 9 }, timeline(9))], 'stay'],
     ['has an unapplied entry that the leader has replaced', { timeline: timeline(9), appliedIndex: 9 }, [leader({}, { terms: [[2, 1], [3, 10]], lastIndex: 10 })], 'refuse diverged'],
     ['is a stale voter, and a quorum is ahead', { isStale: true }, [leader(WITH_IT), follower(20)], 'rebuild removed'],

@@ -148,6 +148,10 @@ function excludes({ timeline }: Answer, entry: LogPosition): boolean {
   return timeline.lastIndex >= entry.index || (timeline.terms.at(-1)?.[0] ?? 0) > entry.term;
 }
 
+/** It withholds its history. A server of release 6 reports neither field. */
+const isQuarantined = ({ logEnd, timeline }: Answer): boolean =>
+  logEnd !== undefined && timeline === undefined;
+
 const hasOtherHistory = (own: Local, other: Answer): boolean =>
   isFork(own, other) || excludes(other, own.acknowledged);
 
@@ -169,7 +173,7 @@ function whenDiverged(own: Local, fellows: readonly Answer[], { rebuilds }: Perm
 
 /** The cluster has removed or replaced this server. Another history is no evidence: it can have given the id to another server. */
 function whenRemoved(own: Local, fellows: readonly Answer[], { rebuilds }: Permissions): Decision | null {
-  const led = fellows.filter(isLed).filter((each) => !hasOtherHistory(own, each));
+  const led = fellows.filter(isLed).filter((each) => !isQuarantined(each) && !hasOtherHistory(own, each));
   if (own.hasLeader === true || led.length === 0) return null;
   const leader = led.find(({ roster }) => roster.isLeader);
   const isReplaced =
@@ -193,14 +197,12 @@ function whenRemoved(own: Local, fellows: readonly Answer[], { rebuilds }: Permi
   if (informed === undefined) return null;
   const isHeld =
     isEmpty(own) || (informed.timeline !== undefined && holds(informed.timeline, own.acknowledged) === true);
-  // Where the timeline says nothing, Raft's guarantee is the proof. That does not cover a sole voter, which can be an older copy.
-  const isKnown = informed.roster.known.includes(own.member);
-  if (rebuilds && (isHeld || (isKnown && own.electorates.every((voters) => voters.length > 1))))
-    return rebuild('removed', informed);
+  // Where the timeline says nothing, Raft's guarantee is the proof. That does not cover older copies, so the data is only moved aside.
+  const hadQuorum = own.electorates.every((voters) => voters.length > 1);
   // The last server that is scaled away leaves a sole voter, and must be able to return below cluster version 7.
-  const hasLeft = isKnown && !own.members.includes(own.serverId);
-  return rebuilds && hasLeft
-    ? { step: 'rebuild', reason: 'removed', successor: informed, keeps: true }
+  const hasLeft = !own.members.includes(own.serverId);
+  return rebuilds && (isHeld || (informed.roster.known.includes(own.member) && (hadQuorum || hasLeft)))
+    ? { step: 'rebuild', reason: 'removed', successor: informed, keeps: !isHeld }
     : refuse('removed', informed);
 }
 

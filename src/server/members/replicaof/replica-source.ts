@@ -451,7 +451,7 @@ export class ReplicaSource implements Source {
 
 const REASONS: Readonly<Record<Rebuild['reason'], string>> = {
   unused: 'this server has no data, and belongs to another cluster',
-  removed: "the cluster no longer accepts this server's data, and has all of its writes",
+  removed: "the cluster no longer accepts this server's data",
   superseded: "another cluster has replaced this server's",
   cache: "another cluster has replaced this server's cache",
 };
