@@ -2,24 +2,28 @@
 import type { Socket } from 'node:net';
 import { DEFAULT_USER } from '../../api/access-change.ts';
 import { encodeReply, type Reply, type RespVersion } from '../../api/redis/reply.ts';
+import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { nodeClock } from '../../base/node-clock.ts';
+import type { Later, Session } from '../../server/protocols/redis/commands/session.ts';
 import type { SentinelEvent } from '../../server/protocols/redis/sentinel/events.ts';
 import { RespFault, RespParser } from '../../server/protocols/redis/wire/resp-parser.ts';
 import { error, push } from '../../server/protocols/redis/wire/resp-replies.ts';
 import { CHANNEL, matchesCheaply, PATTERN } from '../../state/redis/pubsub.ts';
+import type { Sentinel } from './sentinel.ts';
 
 const COMMAND_BYTES_MAX = 64 * 1_024;
 /** A subscriber with more unread events is closed. */
 const UNSENT_BYTES_MAX = 1_024 * 1_024;
 
 /** Undefined if the command has sent its replies itself. */
-export type Result = Reply | undefined;
-export type Execute = (client: Client, args: readonly string[]) => Result | Promise<Result>;
+export type Result = Reply | Later | undefined;
+export type Execute = (client: Client, args: readonly string[]) => Result;
 
 let lastId = 0;
 
-export class Client {
+export class Client implements Session {
   readonly id = ++lastId;
+  readonly sentinel: Sentinel;
   readonly socket: Socket;
   /** The monotonic time at which it connected. */
   readonly sinceMs = nodeClock.monotonicMs();
@@ -39,7 +43,8 @@ export class Client {
   });
   #isBusy = false;
 
-  constructor(socket: Socket, needsLogin: boolean, execute: Execute) {
+  constructor(sentinel: Sentinel, socket: Socket, needsLogin: boolean, execute: Execute) {
+    this.sentinel = sentinel;
     this.socket = socket;
     this.user = needsLogin ? null : DEFAULT_USER;
     this.#execute = execute;
@@ -52,6 +57,14 @@ export class Client {
 
   get subscriptions(): number {
     return this.topics[CHANNEL].size + this.topics[PATTERN].size;
+  }
+
+  get isSubscribed(): boolean {
+    return this.subscriptions > 0;
+  }
+
+  get userName(): string {
+    return encodeUtf8(this.user ?? DEFAULT_USER);
   }
 
   send(reply: Reply): void {
@@ -88,10 +101,10 @@ export class Client {
     this.isQuitting = isFatal;
   }
 
-  #finish(result: ReturnType<Execute>): void {
-    if (!(result instanceof Promise)) return result === undefined ? undefined : this.send(result);
+  #finish(result: Result): void {
+    if (typeof result !== 'function') return result === undefined ? undefined : this.send(result);
     this.#isBusy = true;
-    void result.then((reply) => {
+    result((reply) => {
       this.#isBusy = false;
       this.#finish(reply);
       this.#run();

@@ -1,7 +1,6 @@
 /** Finds a Sentinel's command, and checks that the client is allowed to run it. */
 import { isCommandRule } from '../../api/access-change.ts';
 import { status } from '../../api/redis/reply.ts';
-import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { NO_LOGIN } from '../../server/protocols/redis/redis-client.ts';
 import { error } from '../../server/protocols/redis/wire/resp-replies.ts';
 import { CommandRules, type DescribeCommand } from '../../state/access/command-rules.ts';
@@ -9,14 +8,22 @@ import { commandDenial } from '../../state/access/permissions.ts';
 import { arityError, option } from '../../state/redis/arguments.ts';
 import { containerOf, hasArity } from '../../state/redis/command.ts';
 import { allDescriptions } from '../../state/redis/descriptions.ts';
+import { portRowsByName } from '../../state/redis/port-commands.ts';
 import { unknownCommand, unknownSubcommand } from '../../state/redis/table.ts';
 import type { Execute } from './client.ts';
-import type { Command } from './command.ts';
+import type { Handler } from './command.ts';
 import { connectionCommands } from './connection-commands.ts';
 import { sentinelCommands } from './sentinel-commands.ts';
 import type { Sentinel } from './sentinel.ts';
 
-const COMMANDS = new Map(Object.entries({ ...connectionCommands, ...sentinelCommands }));
+type Command = readonly [arity: number, run: Handler];
+
+const COMMANDS = new Map(
+  Object.entries({ ...connectionCommands, ...sentinelCommands }).map(([name, row]): [string, Command] => [
+    name,
+    typeof row === 'function' ? [portRowsByName.get(name)?.arity ?? 0, row] : row,
+  ]),
+);
 const CONTAINERS = new Set([...COMMANDS.keys()].filter((name) => name.includes('|')).map(containerOf));
 
 for (const container of CONTAINERS) {
@@ -52,12 +59,12 @@ export function dispatcher(sentinel: Sentinel): Execute {
     if (describe(name)?.flags.includes('no_auth') !== true) {
       if (client.user === null) return NO_LOGIN;
       if (rules.get(client.user)?.allows(name, words[1]) !== true)
-        return error(`NOPERM ${commandDenial(encodeUtf8(client.user), name)}`);
+        return error(`NOPERM ${commandDenial(client.userName, name)}`);
     }
-    if (client.subscriptions > 0 && client.resp === 2 && !WHILE_SUBSCRIBED.test(name))
+    if (client.isSubscribed && client.resp === 2 && !WHILE_SUBSCRIBED.test(name))
       return error(
         `ERR Can't execute '${name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
       );
-    return run({ sentinel, client, args: words.slice(isContainer ? 2 : 1) });
+    return run(client, words);
   };
 }

@@ -38,12 +38,12 @@ function acceptor(sentinel: Sentinel): (socket: Socket) => void {
     const isRemote = !isLoopback(withoutMapping(socket.remoteAddress ?? 'localhost'));
     if (isProtected && isRemote && isOpen(config)) return refuse(PROTECTED);
     if (clients.size >= connectionsMax) return refuse('-ERR max number of clients reached\r\n');
-    const client = new Client(socket, !isOpen(config), execute);
+    const client = new Client(sentinel, socket, !isOpen(config), execute);
     clients.add(client);
     socket.once('close', () => clients.delete(client));
     socket
       .setTimeout(timerDelay(1_000 * idleSecondsMax))
-      .on('timeout', () => client.subscriptions === 0 && socket.destroy());
+      .on('timeout', () => !client.isSubscribed && socket.destroy());
   };
 }
 

@@ -4,7 +4,8 @@ import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.
 import type { CommandStatistics, ReadOutcome, ReadView } from '../../../service/kv-service.ts';
 import { isReplicated, type Fields } from '../cluster-view.ts';
 import type { RedisClient, ResultOrTask, Task } from '../redis-client.ts';
-import { replicationInfo, seesReplicas, sentinelInfo } from '../sentinel/roles.ts';
+import { replicationInfo, seesReplicas } from '../sentinel/roles.ts';
+import { sentinelInfo } from './sentinel.ts';
 import { verbatim } from '../wire/resp-replies.ts';
 import { maxmemoryInfo } from './maxmemory.ts';
 

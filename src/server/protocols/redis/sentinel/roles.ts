@@ -13,7 +13,7 @@ import {
 } from '../cluster-view.ts';
 import { replicasMinOf } from '../data-gate.ts';
 import type { RedisClient } from '../redis-client.ts';
-import { nameOf, reachable } from './addresses.ts';
+import { reachable } from './addresses.ts';
 import { isIoredis } from './events.ts';
 import { masterOf } from './monitor.ts';
 
@@ -157,18 +157,5 @@ function linkInfo(cluster: RedisCluster): Fields {
     master_last_io_seconds_ago: isUp ? silentSeconds : -1,
     master_sync_in_progress: Number(isSyncing),
     ...(!isUp && { master_link_down_since_seconds: silentSeconds }),
-  };
-}
-
-/** The Sentinel section of INFO. */
-export function sentinelInfo(client: RedisClient): Fields {
-  const { cluster } = client.setup;
-  const status = cluster.leader() === null ? 'sdown' : 'ok';
-  const address = nameOf(reachable(client, masterOf(cluster).data));
-  const counts = `slaves=${replicasFor(client).length},sentinels=${sentinelsFor(client).length + 1}`;
-  return {
-    ...{ sentinel_masters: 1, sentinel_tilt: 0, sentinel_tilt_since_seconds: -1, sentinel_total_tilt: 0 },
-    ...{ sentinel_running_scripts: 0, sentinel_scripts_queue_length: 0, sentinel_simulate_failure_flags: 0 },
-    master0: `name=${cluster.masterName},status=${status},address=${address},${counts}`,
   };
 }
