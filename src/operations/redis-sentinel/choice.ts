@@ -35,7 +35,7 @@ export interface Choice {
 }
 
 /** A server that has not joined yet has a cluster of its own, which says nothing. */
-const isWaiting = ({ report }: Observation): boolean =>
+export const isWaiting = ({ report }: Observation): boolean =>
   report.cluster !== '' && !report.isMaster && !report.isLinkUp && report.priority === 0;
 
 /** This is how a first server looks that has returned empty. */

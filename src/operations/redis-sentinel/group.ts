@@ -11,7 +11,7 @@ import { SentinelEvent, type Subject } from '../../server/protocols/redis/sentin
 import { SILENT_MS_MIN, Switches } from '../../server/protocols/redis/sentinel/switches.ts';
 import type { Failure } from '../redis-server/outgoing.ts';
 import { Addresses } from './addresses.ts';
-import { choose, isSameServer, NO_IDENTITY, type Choice, type Observation } from './choice.ts';
+import { choose, isSameServer, isWaiting, NO_IDENTITY, type Choice, type Observation } from './choice.ts';
 import type { GroupConfig } from './config.ts';
 import { identityIn, type GroupHint } from './hints.ts';
 import { Link, type Dial } from './link.ts';
@@ -22,6 +22,7 @@ const PROBE_EVERY_MS = 500;
 const HURRY_MS = 10_000;
 /** A client waits this long for another look at the address of a master that is down. */
 const RECHECK_MS_MAX = 50;
+const REASONS_MAX = 5;
 export const TIMEOUT_MS = 2_000;
 /** While there is a master, an address that no member has named or responded at for this long is forgotten. */
 export const FORGET_MS = 60_000;
@@ -75,6 +76,8 @@ export class Group {
   #namedMs = nodeClock.monotonicMs();
   #healthyMs = nodeClock.monotonicMs();
   #unhealthyMs = nodeClock.monotonicMs();
+  /** Why each address or name gives no report, by subject. */
+  readonly #failures = new Map<string, string>();
   #isClosed = false;
 
   constructor(config: GroupConfig, hint: GroupHint | undefined, context: GroupContext) {
@@ -102,6 +105,16 @@ export class Group {
   /** Whether the members name a master now. */
   get hasMaster(): boolean {
     return this.#choice.master !== null;
+  }
+
+  /** What this Sentinel finds instead of a master. */
+  get whyNoMaster(): string {
+    const { members } = this.#choice;
+    const addresses = members.map(({ address }) => address).sort();
+    const reasons = [...this.#failures.values()].slice(0, REASONS_MAX);
+    if (members.length > 0) reasons.unshift(`no master is known to ${addresses.join(', ')}`);
+    const start = members.length > 0 ? 'The cluster has no leader' : 'This Sentinel cannot see the cluster';
+    return `${start}: ${reasons.join('. ') || 'no server has responded yet'}`;
   }
 
   get isMasterDown(): boolean {
@@ -216,6 +229,8 @@ export class Group {
   }
 
   #logFailure(subject: string, message: string): void {
+    if (message === '') this.#failures.delete(subject);
+    else this.#failures.set(subject, message);
     if (message === '') this.#reasons.settle(subject);
     else if (this.#reasons.shouldLog(subject, message)) this.#context.logger.warn({}, message);
   }
@@ -281,6 +296,13 @@ export class Group {
         ? ''
         : `no server of ${this.config.name} responds, and those at ${addresses.sort().join(', ')} belong to another cluster; if that has replaced it, monitor the address of its master, or send SENTINEL RESET`,
     );
+    const waiting = members.length === 0 ? strangers.filter(isWaiting).map(({ address }) => address) : [];
+    this.#logFailure(
+      'waiting',
+      waiting.length === 0 || !this.hasResults
+        ? ''
+        : `the servers at ${waiting.sort().join(', ')} have not joined their cluster: run kvraft status there`,
+    );
   }
 
   /** Without a master, a server outside the cluster can lead to one, but only if the configuration vouches for it. */
@@ -304,6 +326,7 @@ export class Group {
       if (wanted.has(address)) continue;
       probe.close();
       this.#probes.delete(address);
+      this.#failures.delete(address);
     }
     for (const [address, endpoint] of wanted) {
       if (this.#probes.has(address)) continue;

@@ -29,7 +29,7 @@ const topologyOf = ({ group, peers }: Monitored): Topology => ({
     return group.isMasterForeign;
   },
   get problem() {
-    return group.hasMaster ? '' : 'The cluster has no leader';
+    return group.hasMaster ? '' : encodeUtf8(group.whyNoMaster.replace(/\s+/g, ' '));
   },
   master() {
     const server = serverOf(group.master, group.masterProbe, group.isMasterDown);
