@@ -21,8 +21,8 @@ function report(message: string): void {
   closeSync(REPORT);
 }
 
-/** `start` runs in the background process, and resolves when the server is ready. */
-export async function asDaemon(start: () => Promise<void>): Promise<void> {
+/** `start` runs in the background process, and resolves when the server is ready. `input` is what the command has already read from standard input. */
+export async function asDaemon(start: () => Promise<void>, input: string | null = null): Promise<void> {
   if (process.env[VARIABLE] !== undefined) {
     delete process.env[VARIABLE];
     return start().then(
@@ -35,9 +35,11 @@ export async function asDaemon(start: () => Promise<void>): Promise<void> {
   }
   const child = spawn(process.execPath, [...process.execArgv, ...process.argv.slice(1)], {
     detached: true,
-    stdio: ['inherit', 'ignore', 'ignore', 'pipe'],
+    stdio: [input === null ? 'inherit' : 'pipe', 'ignore', 'ignore', 'pipe'],
     env: { ...process.env, [VARIABLE]: '1' },
   });
+  // A process that has failed reports that itself.
+  child.stdin?.on('error', () => undefined).end(input ?? '', 'latin1');
   const exited = once(child, 'exit') as Promise<[code: number | null]>;
   const message = await text(child.stdio[REPORT] as Readable);
   if (message === READY) return child.unref();

@@ -46,9 +46,9 @@ async function run(args: readonly string[], command: Command): Promise<void> {
   // Scripts read the version of Redis after `v=`.
   if (['-v', '-V', '--version'].includes(first))
     return console.log(`Redis server v=${REDIS_VERSION} kvraft=${programVersion}`);
+  if (args.includes('--sentinel')) return serveSentinel(args);
   const { asksForDaemon } = await import('../../operations/redis-server/syntax.ts');
   const start = async (): Promise<void> => {
-    if (args.includes('--sentinel')) return serveSentinel(args);
     const { translate } = await import('../../operations/redis-server/translate.ts');
     const translation = translate(args, process.cwd(), imageLayout(process.env) !== null);
     await (translation.writesBack ? runWriteBack : serveRedis)(translation);
@@ -70,10 +70,13 @@ async function serveSentinel(args: readonly string[]): Promise<void> {
   const { startSentinel } = await import('../../operations/redis-sentinel/serve-sentinel.ts');
   const config = readSentinelConfig(args, process.cwd());
   const { logLevel, logFile } = logOptionsOf(config.process);
-  const logger = await createLogger({ level: logLevel, file: logFile });
-  process.on('uncaughtException', (error) => die(logger, error));
-  const runs = stopOnSignals(logger);
-  runs(await startSentinel(config, logger));
+  const start = async (): Promise<void> => {
+    const logger = await createLogger({ level: logLevel, file: logFile });
+    process.on('uncaughtException', (error) => die(logger, error));
+    const runs = stopOnSignals(logger);
+    runs(await startSentinel(config, logger));
+  };
+  await (config.isDaemon ? asDaemon(start, config.input) : start());
 }
 
 async function serveRedis(translation: Translation): Promise<void> {

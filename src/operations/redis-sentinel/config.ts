@@ -17,7 +17,7 @@ const CONNECTIONS_MAX = 10_000;
 
 /** The directives of `redis.conf` that mean something to a process without data. */
 const SHARED =
-  /^(port|bind|protected-mode|unixsocket.*|maxclients|timeout|tcp-.*|tls-.*|requirepass|user|aclfile|acl-pubsub-default|rename-command|include|dir|loglevel|logfile|pidfile|syslog-enabled|daemonize|supervised)$/;
+  /^(port|bind|protected-mode|unixsocket.*|maxclients|timeout|tcp-.*|tls-.*|requirepass|user|aclfile|acl-pubsub-default|rename-command|include|dir|loglevel|logfile|pidfile|syslog-enabled|supervised)$/;
 
 export interface Login {
   username: string;
@@ -55,6 +55,10 @@ export interface SentinelConfig {
   /** An empty host or the port 0 stands for the actual one. */
   readonly announced: { host: string; port: number };
   announcesHostnames: boolean;
+  /** Unlike a server, a Sentinel also obeys `daemonize` in a file. */
+  isDaemon: boolean;
+  /** What was read from standard input, with one byte per character. */
+  readonly input: string | null;
   /** Empty if the file has none. */
   id: string;
   /** The names of the directives that have no effect. */
@@ -187,25 +191,27 @@ function applySentinel(config: SentinelConfig, name: string, values: readonly st
 function applyOwn(config: SentinelConfig, directive: Directive): void {
   const [first = '', ...values] = directive.values;
   try {
-    applySentinel(config, first.toLowerCase(), values);
+    if (directive.name === 'sentinel') applySentinel(config, first.toLowerCase(), values);
+    else config.isDaemon = values.length === 0 ? isYes(first) : refuse('wrong number of values');
   } catch (error) {
     if (!(error instanceof KvraftError)) throw error;
     // Only a word like these is certain not to be a password.
-    const shown = /^[a-z-]+$/i.test(first) ? `sentinel ${first}` : 'sentinel';
+    const shown =
+      directive.name === 'sentinel' && /^[a-z-]+$/i.test(first) ? `sentinel ${first}` : directive.name;
     throw refusal({ ...directive, name: shown }, error.message);
   }
 }
 
 /** Throws `INVALID_CONFIG` with the place and the reason. */
 export function readSentinelConfig(args: readonly string[], workingDirectory: string): SentinelConfig {
-  const { directives, directory } = readDirectives(args, workingDirectory);
+  const { directives, directory, input } = readDirectives(args, workingDirectory);
   const own: Directive[] = [];
   const shared: Directive[] = [];
   const ignored = new Set<string>();
   for (const directive of directives) {
     const { name, values } = directive;
     if (name === 'sentinel' && values.length === 0) continue;
-    if (name === 'sentinel') own.push(directive);
+    if (name === 'sentinel' || name === 'daemonize') own.push(directive);
     else if (SHARED.test(name) || rowOf(name) === undefined) shared.push(directive);
     else if (values.some((value) => value.startsWith('--')))
       throw refusal(directive, 'expected a value, but found a flag');
@@ -216,7 +222,7 @@ export function readSentinelConfig(args: readonly string[], workingDirectory: st
   const config: SentinelConfig = {
     process,
     users: usersOf(process, readDeclarations(process, directory).lines),
-    groups: new Map(),
+    ...{ groups: new Map(), isDaemon: false, input },
     ...{ login: { username: '', password: '' }, announced: { host: '', port: 0 } },
     ...{ announcesHostnames: false, id: '', ignored: new Set([...ignored, ...process.ignored]) },
   };

@@ -117,11 +117,12 @@ const readLines = (file: Source): Directive[] => parseLines(readText(file), name
 /**
  * Returns the directives of the file, of standard input and of the flags, in that order, with those of included files in place.
  * Redis changes its working directory at each `dir`, so this also returns the one to which paths are relative in the end.
+ * `input` is the text of standard input, which cannot be read again.
  */
 export function readDirectives(
   args: readonly string[],
   workingDirectory: string,
-): { readonly directives: Directive[]; readonly directory: string } {
+): { readonly directives: Directive[]; readonly directory: string; readonly input: string | null } {
   let directory = workingDirectory;
   const linesOf = (pattern: string): Directive[] =>
     expand(pattern, directory).flatMap((file) => readLines(file));
@@ -134,10 +135,11 @@ export function readDirectives(
     return linesOf(path).flatMap((each) => follow(each, depth + 1));
   };
   const { file, readsInput, flags } = splitArguments(args);
+  const input = readsInput ? readText(STANDARD_INPUT) : null;
   const directives = [
     ...(file === null ? [] : linesOf(file)),
-    ...(readsInput ? readLines(STANDARD_INPUT) : []),
+    ...parseLines(input ?? '', nameOf(STANDARD_INPUT)),
     ...flags,
   ].flatMap((directive) => follow(directive, 0));
-  return { directives, directory };
+  return { directives, directory, input };
 }
