@@ -10,10 +10,11 @@ function failUnfinished() {
 }
 
 async function run() {
-  // Servers have a bundle of their own. See scripts/bundle.mjs.
-  const { main } = ['server', 'redis-server', 'pod'].includes(process.argv[2])
-    ? require('../dist/bundle/server.cjs')
-    : await import('../dist/bundle/main.js');
+  // Servers have a bundle of their own. See scripts/bundle.mjs. A Sentinel needs little of it, and has little memory.
+  const { main } =
+    ['server', 'redis-server', 'pod'].includes(process.argv[2]) && !process.argv.includes('--sentinel')
+      ? require('../dist/bundle/server.cjs')
+      : await import('../dist/bundle/main.js');
   process.on('beforeExit', failUnfinished);
   await main(process.argv);
   process.off('beforeExit', failUnfinished);

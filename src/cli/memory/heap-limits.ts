@@ -89,3 +89,9 @@ export function raiseHeapLimits(
     if (++steps % HEAP_CHECK_STEPS === 0) adjust(LONG_WORK_GROWTH_PERCENT);
   };
 }
+
+/** For a process with little live data, whose memory matters more than its speed. Call this after startup, like `raiseHeapLimits`. */
+export function keepHeapSmall(): void {
+  setFlagsFromString(`--semi-space-growth-factor=${GROWTH_FACTORS.enough}`);
+  setFlagsFromString('--optimize-for-size');
+}

@@ -5,12 +5,12 @@ import { programVersion } from '../../common/program-version.ts';
 import { imageLayout } from '../../operations/config/layout.ts';
 import type { Translation } from '../../operations/redis-server/translate.ts';
 import { ALONE } from '../../server/config/plain-config.ts';
+import { keepHeapSmall } from '../memory/heap-limits.ts';
 import { serverExitCodes, withExitCodes } from '../program/help.ts';
 import { createLogger } from '../terminal/logger.ts';
 import { ignoreSignals } from '../terminal/signals.ts';
 import { asDaemon } from './daemon.ts';
 import { die, stopOnSignals } from './process-lifecycle.ts';
-import { supervise } from './serve.ts';
 
 const HELP = `
 The arguments are those of Redis: a redis.conf, or - for standard input, and
@@ -75,6 +75,7 @@ async function serveSentinel(args: readonly string[]): Promise<void> {
     process.on('uncaughtException', (error) => die(logger, error));
     const runs = stopOnSignals(logger);
     runs(await startSentinel(config, logger));
+    keepHeapSmall();
   };
   await (config.isDaemon ? asDaemon(start, config.input) : start());
 }
@@ -82,6 +83,7 @@ async function serveSentinel(args: readonly string[]): Promise<void> {
 async function serveRedis(translation: Translation): Promise<void> {
   ignoreSignals(IGNORED_SIGNALS);
   const { prepareRedis } = await import('../../operations/redis-server/serve-redis.ts');
+  const { supervise } = await import('./serve.ts');
   const { start, open } = await prepareRedis(translation);
   // The id of a replica is not known yet.
   const id = translation.replication.primary === null ? ALONE : undefined;

@@ -16,13 +16,8 @@ import type { Peer } from '../service/access/peer.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { redisCluster } from './redis-cluster.ts';
 import type { Snapshots } from '../protocols/redis/snapshots.ts';
-import { bindName, WILDCARDS } from './bind-address.ts';
+import { bindName, PROTECTED, WILDCARDS } from './bind-address.ts';
 import type { RedisSettings } from './redis-settings.ts';
-
-export const PROTECTED = Buffer.from(
-  '-DENIED kvraft is running in protected mode and has no password, so it accepts only local clients. ' +
-    'Restart it with --requirepass <password>, or on a trusted network with --protected-mode no.\r\n',
-);
 
 const yesNo = (flag: boolean): string => (flag ? 'yes' : 'no');
 
