@@ -10,7 +10,7 @@ const server = (address: string, follows: string | null, report: Partial<Report>
   ...{ address, follows, isMonitored: address === 'a', isConfigured: 'ab'.includes(address) },
   report: {
     ...{ runId: address, cluster: 'old', ids: [report.cluster ?? 'old'], formerIds: [] },
-    ...{ isMaster: false, master: null, isLinkUp: false },
+    ...{ hasOthers: false, isMaster: false, master: null, isLinkUp: false },
     ...{ replicas: [], priority: 100, offset: 0, isAnnounced: true, ...report },
   },
 });
@@ -62,6 +62,13 @@ test('a first server that has returned empty is the master only while no member 
   assert.equal(outcome([empty]), 'a of a in old');
   assert.equal(mastersOf('old', [empty], [empty, ...pair('x', 'y')]), 'ax');
   assert.equal(outcome([...pair('a', 'x', { cluster: 'new' }), leaderless]), 'null of b in old');
+});
+
+test('a known replica that has never replicated is not the master', () => {
+  for (const report of [other, redis('1')])
+    assert.equal(outcome([master('b', { ...report, replicas: [] })], ''), 'null of  in ');
+  for (const report of [{ hasOthers: true }, { formerIds: ['older'] }, redis('2', '1')])
+    assert.match(outcome([master('b', { ...report, replicas: [] })], ''), /^b of b/);
 });
 
 test('another service at former addresses is never a member', () => {

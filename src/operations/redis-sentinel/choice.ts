@@ -40,7 +40,11 @@ export const isWaiting = ({ report }: Observation): boolean =>
 
 /** This is how a first server looks that has returned empty. */
 const isAlone = (servers: readonly Observation[]): boolean =>
-  servers.every(({ report }) => report.isMaster && report.replicas.length === 0);
+  servers.every(({ report }) => report.isMaster && report.replicas.length === 0 && !report.hasOthers);
+
+/** A master that shows no sign of ever having replicated. Redis keeps its former replication id after a promotion. */
+export const isSingle = (server: Observation): boolean =>
+  isAlone([server]) && server.report.ids.length + server.report.formerIds.length <= 1;
 
 /** Returns the item whose numbers are greatest, comparing them in order. */
 function best<Item>(items: readonly Item[], scoreOf: (item: Item) => readonly number[]): Item | undefined {
@@ -104,8 +108,10 @@ function membersOf(servers: Servers, known: Identity): Omit<Choice, 'master'> {
     isAlone(members) ? { members, identity: known } : follow(members, joined(known.earlier, known.ids));
 
   if (known.ids.length === 0) {
+    // A `known-replica` that has yet to be made a replica does not have the data.
+    const guides = servers.filter((each) => each.isMonitored || (each.isConfigured && !isSingle(each)));
     const leadsTo = ({ address }: Observation): boolean =>
-      servers.some((each) => each.isConfigured && [each.address, each.follows].includes(address));
+      guides.some((each) => [each.address, each.follows].includes(address));
     return adopt(bestOf((cluster) => cluster.some(leadsTo)) ?? []);
   }
   // A master of Redis that has restarted is recognized by the replicas that have taken its new id.

@@ -9,9 +9,17 @@ import type { Endpoint } from '../../server/protocols/redis/cluster-view.ts';
 import { nameOf } from '../../server/protocols/redis/sentinel/addresses.ts';
 import { SentinelEvent, type Subject } from '../../server/protocols/redis/sentinel/events.ts';
 import { SILENT_MS_MIN, Switches } from '../../server/protocols/redis/sentinel/switches.ts';
-import type { Failure } from '../redis-server/outgoing.ts';
+import { failureOf, type Failure } from '../redis-server/outgoing.ts';
 import { Addresses } from './addresses.ts';
-import { choose, isSameServer, isWaiting, NO_IDENTITY, type Choice, type Observation } from './choice.ts';
+import {
+  choose,
+  isSameServer,
+  isSingle,
+  isWaiting,
+  NO_IDENTITY,
+  type Choice,
+  type Observation,
+} from './choice.ts';
 import type { GroupConfig } from './config.ts';
 import { identityIn, type GroupHint } from './hints.ts';
 import { Link, type Dial } from './link.ts';
@@ -22,6 +30,7 @@ const PROBE_EVERY_MS = 500;
 const HURRY_MS = 10_000;
 /** A client waits this long for another look at the address of a master that is down. */
 const RECHECK_MS_MAX = 50;
+const CONVERT_EVERY_MS = 2_000;
 const REASONS_MAX = 5;
 export const TIMEOUT_MS = 2_000;
 /** While there is a master, an address that no member has named or responded at for this long is forgotten. */
@@ -78,6 +87,9 @@ export class Group {
   #unhealthyMs = nodeClock.monotonicMs();
   /** Why each address or name gives no report, by subject. */
   readonly #failures = new Map<string, string>();
+  /** The kvraft servers at configured addresses that have yet to be made replicas. */
+  #singles: readonly Observation[] = [];
+  #convertAtMs = 0;
   #isClosed = false;
 
   constructor(config: GroupConfig, hint: GroupHint | undefined, context: GroupContext) {
@@ -185,6 +197,10 @@ export class Group {
       else if (probe.silentMs >= SILENT_MS_MIN) this.#switches.provedSilent(address);
     }
     this.#switches.tick(nowMs);
+    const canJoin = this.hasResults && this.#isHealthy() && this.masterProbe?.report?.cluster !== '';
+    if (!canJoin || nowMs < this.#convertAtMs || this.#singles.length === 0) return;
+    this.#convertAtMs = nowMs + CONVERT_EVERY_MS;
+    for (const { address } of this.#singles) void this.#convert(address);
   }
 
   /** Asks all servers now, because the master has changed. */
@@ -246,6 +262,22 @@ export class Group {
     this.#update();
   }
 
+  /** Some deployments give no server a `replicaof`, and rely on this. A kvraft server obeys only if it has no data. */
+  async #convert(address: string): Promise<void> {
+    const probe = this.#probes.get(address);
+    if (probe === undefined) return;
+    const { host, port } = this.#addresses.named(this.masterAddress);
+    const subject = `converting ${address}`;
+    try {
+      await probe.link.ask([[this.command('slaveof'), host, String(port)]]);
+      this.#reasons.settle(subject);
+      this.announce('+convert-to-slave', 'slave', { data: this.forClients(probe.endpoint), sentinel: null });
+    } catch (error) {
+      const message = `cannot make ${address} a replica: ${failureOf(error).message}`;
+      if (this.#reasons.shouldLog(subject, message)) this.#context.logger.warn({}, message);
+    }
+  }
+
   #update(): void {
     if (this.#isClosed) return;
     const observations = this.#observe();
@@ -263,6 +295,9 @@ export class Group {
       (each) => !choice.members.some((member) => isSameServer(member, each)),
     );
     for (const { address } of strangers) this.#addresses.disown(address);
+    this.#singles = strangers.filter(
+      (each) => each.isConfigured && each.report.cluster !== '' && isSingle(each),
+    );
     this.#reportStrangers(strangers);
     this.#learn(observations);
     this.#matchProbes();

@@ -9,6 +9,7 @@ import { parseReport, type Report } from './report.ts';
 export class Probe {
   /** Its host is an IP address. */
   readonly endpoint: Endpoint;
+  readonly link: Link;
   /** Null if the last request has failed. */
   report: Report | null = null;
   /** The last report, even if the server has failed since. */
@@ -17,14 +18,13 @@ export class Probe {
   failure: Failure | null = null;
   /** The time of the last report, or else of the first request. */
   seenMs = nodeClock.monotonicMs();
-  readonly #link: Link;
   /** When the last request was sent. */
   #askedMs = -Infinity;
   #isAsking = false;
 
   constructor(endpoint: Endpoint, link: Link) {
     this.endpoint = endpoint;
-    this.#link = link;
+    this.link = link;
   }
 
   get hasResult(): boolean {
@@ -51,7 +51,7 @@ export class Probe {
     this.#askedMs = nodeClock.monotonicMs();
     try {
       // Redis 6 takes only one section at a time.
-      const sections = await this.#link.ask([
+      const sections = await this.link.ask([
         [info, 'server'],
         [info, 'replication'],
       ]);
@@ -68,6 +68,6 @@ export class Probe {
   }
 
   close(): void {
-    this.#link.close();
+    this.link.close();
   }
 }

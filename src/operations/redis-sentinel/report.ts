@@ -10,6 +10,8 @@ export interface Report {
   readonly ids: readonly string[];
   /** The ids of the kvraft clusters that its own has replaced, by a recovery or a load. */
   readonly formerIds: readonly string[];
+  /** Whether its kvraft cluster has other members, even if those are down. */
+  readonly hasOthers: boolean;
   readonly isMaster: boolean;
   /** The master that a replica names. */
   readonly master: Endpoint | null;
@@ -38,6 +40,7 @@ export function parseReport(info: string): Report | null {
     cluster: fields.get('server_name') === 'kvraft' ? (fields.get('master_replid') ?? '') : '',
     ids: [...idsIn('master_replid'), ...idsIn('master_replid2')],
     formerIds: idsIn('kvraft_former_replids'),
+    hasOthers: fields.has('kvraft_members'),
     isMaster: role === 'master',
     master: endpointOf(fields.get('master_host'), fields.get('master_port'))[0] ?? null,
     isLinkUp: fields.get('master_link_status') === 'up',

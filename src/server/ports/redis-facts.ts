@@ -59,10 +59,13 @@ export function processInfo(
     },
     Replication() {
       const former = [...new Set([...replacedClusters(), ...measured().replica.formerClusterIds])];
+      const members = measured().replica.engine.members.length;
       return {
         master_replid: idOf(replicator.status().clusterId),
         // A Sentinel recognizes the successor of its cluster by these.
         ...(former.length > 0 && { kvraft_former_replids: former.map(idOf).join() }),
+        // This distinguishes a leader whose replicas are down from a single server.
+        ...(members > 1 && { kvraft_members: members }),
       };
     },
     CPU: cpuInfo,
