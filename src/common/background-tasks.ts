@@ -111,6 +111,12 @@ export const TASKS = {
     'run the command that the message names, in the container or directory of that server (docs/redis-replicas.md#whose-data-counts)',
   ],
   replicaof: [LASTING, 'cannot form or join its cluster', 'remove the cause; it tries again by itself'],
+  role: [
+    LASTING_ERROR,
+    'serves no data until you choose its role',
+    'choose one of the commands that the message names',
+  ],
+  detach: [LASTING_ERROR, 'could not become a single server', 'remove the cause, and repeat `kvraft detach`'],
   'replica-wait': [
     LASTING,
     'serves no data until its replicas connect',

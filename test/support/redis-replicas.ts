@@ -24,9 +24,16 @@ export interface Member {
 export const askMember = ({ service }: Pick<Member, 'service'>, lines: string): Promise<unknown> =>
   service.ask(lines, { password: PASSWORD });
 
-export const replicaFlags = ({ port }: RedisService): string[] => [
+export const readOnlyFlags = ({ port }: RedisService): string[] => [
   ...['--masterauth', PASSWORD],
   ...['--replicaof', '127.0.0.1', String(port)],
+];
+
+/** For a replica that accepts writes. */
+export const replicaFlags = (primary: RedisService): string[] => [
+  '--replica-read-only',
+  'no',
+  ...readOnlyFlags(primary),
 ];
 
 export async function launchMember(t: TestContext, flags: readonly string[], given?: RedisService) {

@@ -16,6 +16,7 @@ export const loadCommands: LoadCommands = commandsOf({
     ...backupCommands,
     recover: async (program) => (await import('../recover/recover-command.ts')).registerRecover(program),
     settle: async (program) => (await import('../recover/settle-command.ts')).registerSettle(program),
+    detach: async (program) => (await import('../recover/settle-command.ts')).registerDetach(program),
   },
   'Cluster:': {
     dev: async (program) => (await import('../serve/dev-command.ts')).registerDev(program),

@@ -2,13 +2,14 @@
  * Confirms that a Redis is still the master. After a failover, the old master accepts writes and looks healthy until Sentinel
  * demotes it, which takes ten seconds or, if it is cut off, much longer. So the evidence must come from Sentinels and replicas.
  */
+import { HELLO_CHANNEL } from '../../api/redis/hello-channel.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { infoAt, masterOf, type Server } from './master.ts';
 import type { RedisConnection } from './redis-connection.ts';
 import { readInfo, replicasOf, type RedisInfo } from './redis-info.ts';
 import { movedTo, type RedisEndpoint } from './redis-socket.ts';
-import { HELLO_CHANNEL, readHellos, type Hello } from './sentinel-hellos.ts';
+import { readHellos, type Hello } from './sentinel-hellos.ts';
 import { askSentinel, isSameAddress, type Sentinels } from './sentinels.ts';
 import { askIfAllowed } from './survey.ts';
 

@@ -1,10 +1,10 @@
 /** Every two seconds, each Sentinel publishes a hello message, which names its master, on all servers that it monitors. */
+import { HELLO_CHANNEL } from '../../api/redis/hello-channel.ts';
 import { ReplyError } from '../../api/collections/commands.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { RedisSocket, type RedisEndpoint } from './redis-socket.ts';
 import { RespReader } from './resp.ts';
 
-export const HELLO_CHANNEL = '__sentinel__:hello';
 const LISTEN_MS_MAX = 5_000;
 
 export interface Hello {

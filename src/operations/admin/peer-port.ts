@@ -10,7 +10,7 @@ import type { MonitorStatus } from '../../server/status/member-status.ts';
 import type { ServerStatus, StatusRow } from '../../server/status/status.ts';
 import type { Patience } from './patience.ts';
 
-export { askPeerWith } from '../../server/peers/admin-client.ts';
+export { askLeader, askPeerWith } from '../../server/peers/admin-client.ts';
 
 export class PeerPort<Status = ServerStatus> {
   readonly id: number;

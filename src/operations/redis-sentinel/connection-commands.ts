@@ -1,4 +1,5 @@
 /** The commands with which a client of a Sentinel logs in, subscribes, and describes itself. */
+import { HELLO_CHANNEL } from '../../api/redis/hello-channel.ts';
 import { DEFAULT_USER } from '../../api/access-change.ts';
 import type { Reply } from '../../api/redis/reply.ts';
 import { REDIS_VERSION } from '../../api/redis/request.ts';
@@ -18,7 +19,6 @@ import { patternDenial } from '../../state/access/permissions.ts';
 import { CHANNEL, matchesCheaply, PATTERN } from '../../state/redis/pubsub.ts';
 import type { Client, Result } from './client.ts';
 import type { Commands, Handler } from './command.ts';
-import { HELLO_CHANNEL } from './peers.ts';
 
 const TOPICS_MAX = 128;
 const TOPIC_BYTES_MAX = 256;

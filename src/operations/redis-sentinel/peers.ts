@@ -6,6 +6,7 @@
  *
  * Both epochs are always 0, so that a real Sentinel never takes its master from such a message.
  */
+import { HELLO_CHANNEL } from '../../api/redis/hello-channel.ts';
 import { ReplyError } from '../../api/collections/commands.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { ownAddressTowards } from '../../base/own-host.ts';
@@ -17,7 +18,6 @@ import type { KnownSentinel, Login } from './config.ts';
 import { FORGET_MS, TIMEOUT_MS, type Group, type GroupContext } from './group.ts';
 import { Link } from './link.ts';
 
-export const HELLO_CHANNEL = '__sentinel__:hello';
 const GREET_EVERY_MS = 2_000;
 /** A message on the master is a write to the cluster's log. Only a Sentinel that has missed the first one needs the others. */
 const PUBLISH_EVERY_MS = 10_000;

@@ -33,6 +33,8 @@ export function parseReport(info: string): Report | null {
   const fields = new Map(Array.from(info.matchAll(/^(\w+):(.*)$/gm), ([, name, value]) => [name, value]));
   const role = fields.get('role');
   if (role !== 'master' && role !== 'slave') return null;
+  // A server that has had no leader since its start reports its configured role, for the probes of StatefulSets.
+  const hasQuorum = !fields.has('kvraft_awaits_quorum');
   // Redis reports zeros for an id that it does not have.
   const idsIn = (name: string): string[] => fields.get(name)?.match(/(?!0+\b)\b\w{40}\b/g) ?? [];
   return {
@@ -41,9 +43,9 @@ export function parseReport(info: string): Report | null {
     ids: [...idsIn('master_replid'), ...idsIn('master_replid2')],
     formerIds: idsIn('kvraft_former_replids'),
     hasOthers: fields.has('kvraft_members'),
-    isMaster: role === 'master',
+    isMaster: role === 'master' && hasQuorum,
     master: endpointOf(fields.get('master_host'), fields.get('master_port'))[0] ?? null,
-    isLinkUp: fields.get('master_link_status') === 'up',
+    isLinkUp: fields.get('master_link_status') === 'up' && hasQuorum,
     replicas: [...info.matchAll(/^slave\d+:ip=([^,]*),port=(\d+)/gm)].flatMap(([, host, port]) =>
       endpointOf(host, port),
     ),

@@ -26,12 +26,16 @@ export class ConfiguredUsers implements ConfiguredAcl {
   readonly digests = new Map<string, string>();
   /** The users of this start. */
   readonly initial: ReadonlyMap<string, DeclaredUser>;
+  /** The same, or those of the last ACL SAVE or ACL LOAD. */
+  declared: ReadonlyMap<string, AclUser>;
+  /** Called when those commands have made the file and the cluster equal. */
+  onDeclared = (): void => undefined;
   /** See `Declarations.quoted`. */
   readonly quoted: readonly string[];
   /** The rules that this start has skipped for their unknown names, each with its location. */
   readonly skipped: string[] = [];
   /** Set once the server runs. */
-  noteSynced = (): void => undefined;
+  recordSynced = (): void => undefined;
   readonly #translation: Translation;
   readonly #volume: Volume;
 
@@ -45,6 +49,7 @@ export class ConfiguredUsers implements ConfiguredAcl {
     const { lines, quoted } = readDeclarations(translation, translation.directory, this.#keepsQuoting);
     this.quoted = quoted;
     this.initial = usersOf(translation, lines, (rule, origin) => this.skipped.push(`${rule} (${origin})`));
+    this.declared = this.initial;
     const own = this.initial.get(DEFAULT_USER);
     this.wasDefaultOpen = own?.isOn === true && own.acceptsAnyPassword;
   }
@@ -78,6 +83,12 @@ export class ConfiguredUsers implements ConfiguredAcl {
     } catch (error) {
       throw invalid(`There was an error trying to save the ACLs: ${messageOf(error)}`);
     }
+  }
+
+  noteSynced(users: ReadonlyMap<string, AclUser>): void {
+    this.declared = users;
+    this.recordSynced();
+    this.onDeclared();
   }
 
   get #keepsQuoting(): boolean {

@@ -337,6 +337,11 @@ const replication: readonly Row[] = [
     ({ replication }, _, { values }) => (replication.primary = primaryOf(values)),
   ),
   translated(
+    'replica-read-only slave-read-only',
+    'with `no`, a replica [accepts writes](redis-replicas.md#roles) for the whole cluster',
+    ({ replication }, value) => (replication.isReadOnly = isYes(value)),
+  ),
+  translated(
     'masterauth primaryauth',
     'the password for that server',
     ({ replication }, value) => (replication.password = decodeUtf8(value)),
@@ -466,7 +471,7 @@ const operation: readonly Row[] = [
   ignored(FILE_TUNING, 'kvraft syncs every write to its own files, and validates all that it loads'),
   ignored(
     'replica-* slave-* cluster-* slot-migration-* dual-channel-replication-enabled propagation-error-behavior tls-cluster tls-client-*',
-    "they apply to Redis's own replication and to Redis Cluster; here every server accepts every command, and none returns stale data",
+    "they apply to Redis's own replication and to Redis Cluster; here no server returns stale data",
   ),
   warned('bind-source-addr', /^$/, 'the system chooses the address of a connection to another server'),
   ignored(`${INTERNALS} rdma-*`, 'they tune the internals of Redis'),

@@ -11,7 +11,10 @@ import { endpointsAt } from './replicas/own-address.ts';
 import { ReplicaSet, type ReplicaSetParts } from './replicas/replica-set.ts';
 import type { Volume } from './volume.ts';
 
-export interface MemberSetup extends Pick<ReplicaSetParts, 'translation' | 'configured' | 'restart'> {
+export interface MemberSetup extends Pick<
+  ReplicaSetParts,
+  'translation' | 'configured' | 'restart' | 'saveCopy'
+> {
   readonly volume: Volume;
   readonly logger: FailureLog;
 }

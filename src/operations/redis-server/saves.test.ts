@@ -65,6 +65,7 @@ async function stageAt(t: TestContext, release: number, flags: readonly string[]
     disk: () => ({ freeBytes: state.freeBytes, reserveBytes: 10, stateBytes: 0 }),
     catchUp: () => Promise.resolve(state.hasQuorum),
     traffic: () => 0,
+    hasSentinels: () => false,
     writes: () => state.version - state.expiries,
     drainClients: () => Promise.resolve(),
     admitClients: ignore,

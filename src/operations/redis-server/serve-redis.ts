@@ -4,9 +4,12 @@ import { FailureLog } from '../../common/failure-log.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import type { ServerIncarnation } from '../../server/runtime/setup.ts';
 import { ConfiguredUsers } from './configured-users.ts';
+import { applyToldRole } from './replicas/recorded-role.ts';
 import { replicaCount } from './replicas/replica-config.ts';
 import { startRuns, type Run } from './member-start.ts';
 import { startRun } from './server-run.ts';
+import { removeGuard } from './start-guard.ts';
+import { saveStoppedMember } from './stopped-save.ts';
 import { checkEnvironment, redisRunningIn, writePidFile } from './surroundings.ts';
 import type { Translation } from './translate.ts';
 import { Volume } from './volume.ts';
@@ -27,6 +30,7 @@ function logSurroundings(translation: Translation, logger: FailureLog): void {
 /** Locks the directory. `start` starts the server, and `open` then opens the Redis ports and loads the data. */
 export async function prepareRedis(translation: Translation) {
   const volume = new Volume(translation.directory);
+  applyToldRole(volume, translation.replication);
   const configured = new ConfiguredUsers(translation, volume);
   checkEnvironment(process.env, {
     isOpen: configured.wasDefaultOpen,
@@ -41,7 +45,16 @@ export async function prepareRedis(translation: Translation) {
     logSurroundings(translation, logger);
     let onShutdown = (): void => undefined;
     const shutdown = new Promise<string>((resolve) => (onShutdown = () => resolve('SHUTDOWN')));
-    const parts = { volume, translation, configured, logger, onFatal, onShutdown };
+    const saveCopy = async (): Promise<void> => {
+      const { files: names, choices } = translation;
+      await saveStoppedMember(
+        volume,
+        { names, choices, isAppendOnly: names.isAppendOnly },
+        { logger, onFatal },
+      );
+      removeGuard(volume.directory, names, volume);
+    };
+    const parts = { volume, translation, configured, logger, onFatal, onShutdown, saveCopy };
     run = await startRuns((restart) => startRun({ ...parts, restart }), onFatal);
     return {
       memory: run.server.memory,

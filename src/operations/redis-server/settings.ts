@@ -15,7 +15,11 @@ export interface FileNames {
 
 /** An empty string or 0 means none. */
 export interface ReplicationSettings {
+  /** The address in the configuration. */
+  replicaof: string;
+  /** The address in effect. Commands can change it, like `user`, `password` and `isReadOnly`. */
   primary: { readonly host: string; readonly port: number } | null;
+  isReadOnly: boolean;
   user: string;
   password: string;
   usesTls: boolean;
@@ -92,7 +96,8 @@ export const defaultSettings = (isInImage: boolean): Settings => ({
   socket: { path: '', mode: 0 },
   tls: { port: 0, cert: '', key: '', ca: '', wantsCertificate: true },
   replication: {
-    ...{ primary: null, user: '', password: '', usesTls: false, cert: '', key: '', isKeyEncrypted: false },
+    ...{ replicaof: '', primary: null, isReadOnly: true },
+    ...{ user: '', password: '', usesTls: false, cert: '', key: '', isKeyEncrypted: false },
     ...{ announcedHost: '', announcedPort: 0, priority: 100, replicasMin: 0, checksLag: true },
   },
   password: '',

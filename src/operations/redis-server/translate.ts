@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { sep } from 'node:path';
 import { KvraftError } from '../../common/errors.ts';
+import { addressText } from '../../replication/net/tcp-sockets.ts';
 import { isTuning } from '../../server/protocols/redis/commands/tuning.ts';
 import { matchesGlob } from '../../base/glob.ts';
 import { ARITIES, namesOf, ROWS, type Row } from './directives.ts';
@@ -89,7 +90,7 @@ function checkTls({ tls: { port, cert, key, ca, wantsCertificate } }: Settings):
 }
 
 function completeReplication(settings: Settings): void {
-  const { replication, port, tls } = settings;
+  const { replication } = settings;
   const { primary, announcedHost } = replication;
   if (!replication.checksLag) replication.replicasMin = 0;
   if (replication.isKeyEncrypted) replication.cert = replication.key = '';
@@ -97,9 +98,21 @@ function completeReplication(settings: Settings): void {
   const own = endpointsAt(announcedHost, settings);
   // A start script that asks a Sentinel can get the address of this very server.
   if (primary.host === announcedHost && primary.port === own.logPort) replication.primary = null;
-  else if (port === 0 && tls.port === 0)
+  else {
+    checkReplica(settings);
+    replication.replicaof = addressText(primary);
+  }
+}
+
+/** Throws `INVALID_CONFIG` unless the server can be a replica. */
+export function checkReplica({
+  replication,
+  port,
+  tls,
+}: Pick<Settings, 'replication' | 'port' | 'tls'>): void {
+  if (port === 0 && tls.port === 0)
     throw invalid('replicaof needs port or tls-port, because the servers connect to each other');
-  else if (replication.usesTls && (tls.port === 0 || tls.ca === ''))
+  if (replication.usesTls && (tls.port === 0 || tls.ca === ''))
     throw invalid(
       'replicaof with tls-replication needs tls-port and tls-ca-cert-file, because the servers connect to each other',
     );

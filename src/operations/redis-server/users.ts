@@ -61,9 +61,10 @@ async function declare(
 }
 
 async function setOperator({ server, volume }: UserParts, access: AccessManager): Promise<void> {
-  const token = tokenIn(volume.tokenFile);
-  // Commands must not use a placeholder, whose data the join deletes.
-  if (volume.member.stage === 'waiting') return;
+  const stored = tokenIn(volume.tokenFile);
+  // Commands must not use a placeholder, whose data the join deletes. It still needs an administrator.
+  const { id: tokenId, hash } = volume.member.stage === 'waiting' ? makeToken() : stored;
+  const token = { id: tokenId, hash };
   await declare(server, access, { roles: [], users: [{ name: OPERATOR, roles: [ADMIN], tokens: [token] }] }, [
     null,
   ]);
@@ -183,7 +184,7 @@ export async function setUsers(parts: UserParts, { access }: Client): Promise<vo
       'requirepass',
       `ignoring requirepass, because the rules of the user ${DEFAULT_USER} do not have that password`,
     );
-  configured.noteSynced = () => {
+  configured.recordSynced = () => {
     logger.applied(UNKNOWN_RULES);
     try {
       volume.recordUsers(fingerprintsOf(server.access));
@@ -195,7 +196,7 @@ export async function setUsers(parts: UserParts, { access }: Client): Promise<vo
       );
     }
   };
-  configured.noteSynced();
+  configured.recordSynced();
   if (configured.skipped.length > 0)
     logger.ignoring(
       UNKNOWN_RULES,

@@ -173,9 +173,9 @@ export class Volume implements MemberVolume {
     return path;
   }
 
-  /** Makes the next start of a volume without data a first one. */
-  forgetSync(): void {
-    this.#vfs.removeAll(this.#path('redis.json'));
+  forgetCluster(): void {
+    for (const path of [this.#path('redis.json'), this.secretFile, this.tokenFile]) this.#vfs.removeAll(path);
+    this.#vfs.syncDirectory(dirname(this.singleFile));
   }
 
   /** Whether `kvraft install` is taking the data over from the running server. */

@@ -6,20 +6,15 @@ import { orNull } from '../../base/or-null.ts';
 import { parseAddress, type ServerAddress } from '../../client/address.ts';
 import { hasCode, messageOf } from '../../common/errors.ts';
 import { trimWord } from '../../common/input/words.ts';
-import { MemoryAccount } from '../../common/memory-account.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import { addressText } from '../../replication/net/tcp-sockets.ts';
-import { serverOf } from '../../replication/raft/types.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import { serverAddress } from '../../server/config/addresses.ts';
 import { readConfig } from '../../server/config/config.ts';
 import type { SavedFiles, WriteBackRequest } from '../../server/protocols/redis/snapshots.ts';
-import { applyWholeLog, describeStopped, withStoppedMember } from '../../server/recovery/stopped-member.ts';
-import { dataSetup } from '../../server/runtime/data-setup.ts';
 import type { ServerIncarnation } from '../../server/runtime/setup.ts';
 import { openClusterKeys } from '../../server/security/cluster-secret.ts';
-import { StateDump } from '../../state/backup/dump.ts';
 import { AdminLink } from '../admin/admin-link.ts';
 import { PeerPort, serverPort } from '../admin/peer-port.ts';
 import { REDIS_VOLUME } from '../config/layout.ts';
@@ -31,6 +26,7 @@ import { saveFiles } from './save-files.ts';
 import { OWN_TIMEOUT_MS } from './server-run.ts';
 import type { FileNames } from './settings.ts';
 import { isGuarded, OUTDATED, removeGuard } from './start-guard.ts';
+import { saveStoppedMember } from './stopped-save.ts';
 import { redisRunningIn } from './surroundings.ts';
 import { invalid } from './syntax.ts';
 import type { Translation } from './translate.ts';
@@ -106,10 +102,10 @@ async function askOtherMembers(volume: Volume, request: WriteBackRequest, report
 async function saveOffline(
   volume: Volume,
   request: WriteBackRequest & { readonly names: FileNames },
-  { incarnation }: Surroundings,
+  incarnation: ServerIncarnation,
 ): Promise<SavedFiles> {
   const source = await redisSource(volume, { whyClosed: () => 'a write-back is running' });
-  const server = await launch(source, await incarnation());
+  const server = await launch(source, incarnation);
   try {
     // Replaying a long log can take more time than opening a dump allows.
     const client = await connectAsOwner(server, OWN_TIMEOUT_MS);
@@ -126,45 +122,6 @@ async function saveOffline(
   } finally {
     await server.stop();
   }
-}
-
-/**
- * A member cannot start without the others. Like `kvraft recover`, this applies its whole log, because a leader acknowledges a write
- * before its followers learn that it is committed. It does so in memory, so the server can still return to its cluster.
- */
-async function saveStoppedMember(
-  volume: Volume,
-  request: WriteBackRequest & { readonly names: FileNames },
-  { incarnation }: Surroundings,
-): Promise<SavedFiles> {
-  const { serverId } = volume.member;
-  const setup = dataSetup({ ...(await incarnation()), config: readConfig(volume.singleFile), serverId });
-  return withStoppedMember(setup, 'raft', async (server) => {
-    const { store } = server;
-    const { lastIndex, lastTerm, conf } = describeStopped(server);
-    await applyWholeLog(server);
-    const { summary, warnings } = await saveFiles(volume, {
-      ...request,
-      policy: SAVE_POLICIES.offline,
-      host: {
-        disk: () => ({ freeBytes: store.files.freeBytes?.() ?? Infinity, reserveBytes: 0, stateBytes: 0 }),
-        traffic: () => 0,
-      },
-      async openDump(format) {
-        const state = store.holdAppliedState();
-        return new StateDump(state, state.position.stampMs, Date.now(), format, new MemoryAccount());
-      },
-    });
-    // The cluster can still replace the last entries with others of the same versions.
-    volume.updateRecord({ version: null });
-    volume.mark('unchanged');
-    if ([...conf.voters, ...conf.votersOutgoing].every((voter) => serverOf(voter) === serverId))
-      return { summary, warnings };
-    const doubt =
-      `this server's log ends in term ${lastTerm} at index ${lastIndex}, and lacks any writes that the others have accepted while it was down or cut off. ` +
-      'To include those, start all servers, and repeat this command while they run';
-    return { summary, warnings: [...warnings, doubt] };
-  });
 }
 
 /** As root, this would leave files that the server cannot use. */
@@ -222,7 +179,11 @@ export async function writeBack(translation: Translation, surroundings: Surround
   const isRunning = await isLocked(volume.volume);
   const { summary, warnings } = isRunning
     ? await askRunningServer(volume, request, surroundings)
-    : await saveStopped(volume, { ...request, names: { ...recorded, isAppendOnly } }, surroundings);
+    : await saveStopped(
+        volume,
+        { ...request, names: { ...recorded, isAppendOnly } },
+        await surroundings.incarnation(),
+      );
   if (!isRunning) removeGuard(volume.directory, recorded, volume);
   const asksOthers = isRunning && volume.member.stage === 'member' && isGuarded(volume.directory, recorded);
   if (asksOthers) await askOtherMembers(volume, request, surroundings.reporter);

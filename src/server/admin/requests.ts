@@ -39,7 +39,7 @@ import { adoptionRequests, type AdoptionHost } from './adoption-requests.ts';
 import { keyRequests } from './key-requests.ts';
 import type { KvService } from '../service/kv-service.ts';
 import type { SavedFiles, Snapshots, WriteBackRequest } from '../protocols/redis/snapshots.ts';
-import type { Replication, SettleRequest, Settlement } from '../protocols/redis/replication.ts';
+import type { Detachment, Replication, SettleRequest, Settlement } from '../protocols/redis/replication.ts';
 import { clientActions } from '../service/redis/clients.ts';
 
 /** The parts of a server that the handlers use. */
@@ -57,7 +57,7 @@ export interface AdminHost extends AdoptionHost, PresenceParts, JoinParts {
   readonly survivor: () => Survivor;
   readonly standing: () => PeerStatus | null;
   /** Null until `redis-server` has opened its ports. */
-  readonly replication: () => Pick<Replication, 'settings' | 'settle'> | null;
+  readonly replication: () => Pick<Replication, 'settings' | 'settle' | 'role' | 'digests'> | null;
   /** Null unless the server has taken the place of a Redis, and has opened its ports. */
   readonly snapshots: () => Snapshots | null;
   /** Restarts this server as the only member of a new cluster. */
@@ -76,6 +76,10 @@ const CONFIRM_MS_MAX = 1_000;
 const LOOKUPS_MAX = 10_000;
 const CLIENT_PORTS_MAX = 64;
 const CHOICES_MAX = 64;
+
+const NO_REDIS_PORTS = {
+  refusal: 'this server does not serve the ports of a redis.conf, or is still starting',
+};
 
 const none = fields({});
 const integer = whole(Number.MIN_SAFE_INTEGER);
@@ -229,6 +233,31 @@ export const adminRequests = {
     shape: none,
     handle: ({ replication }: AdminHost) => ({ settings: replication()?.settings ?? null }),
   }),
+  /** For ACL SAVE on another member. */
+  'redis-digests': peer({
+    needs: 'secret',
+    shape: none,
+    handle: ({ replication }: AdminHost) => ({ digests: replication()?.digests ?? [] }),
+  }),
+  /** The successor's part of FAILOVER. */
+  'redis-succeed': peer({
+    needs: 'secret',
+    shape: none,
+    handle: ({ replication }: AdminHost) => (replication()?.role.succeed(), {}),
+  }),
+  detach: peer<{ readonly isDryRun: boolean }, Refusal & { readonly detachment?: Detachment }, AdminHost>({
+    needs: 'secret',
+    shape: fields({ isDryRun: flag }),
+    audit: ({ isDryRun }, { refusal }) =>
+      isDryRun ? null : { action: 'detach', target: '', allowed: refusal === '' },
+    handle: async ({ replication }, { isDryRun }) =>
+      replication()
+        ?.role.detach(isDryRun)
+        .then(
+          (detachment) => ({ refusal: '', detachment }),
+          (error: unknown) => ({ refusal: messageOf(error) }),
+        ) ?? NO_REDIS_PORTS,
+  }),
   /** The part of the status that a joiner needs, and the history that it takes as proof. */
   standing: peer({ needs: 'secret', shape: none, handle: ({ standing }: AdminHost) => standing() }),
   settle: peer<SettleRequest, Refusal & { readonly settlement?: Settlement }, AdminHost>({
@@ -242,7 +271,7 @@ export const adminRequests = {
         .then(
           (settlement) => ({ refusal: '', settlement }),
           (error: unknown) => ({ refusal: messageOf(error) }),
-        ) ?? { refusal: 'this server does not serve the ports of a redis.conf, or is still starting' },
+        ) ?? NO_REDIS_PORTS,
   }),
   /** The part of a write-back that the other members do. */
   'redis-write-back': peer<WriteBackRequest, Partial<SavedFiles> & { readonly failure?: string }, AdminHost>({

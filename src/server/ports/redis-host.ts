@@ -1,8 +1,10 @@
 /** What the code that saves Redis's files needs from its server. */
+import { HELLO_CHANNEL } from '../../api/redis/hello-channel.ts';
 import { poll } from '../../base/retry.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Store } from '../../replication/store/store.ts';
+import { CHANNEL, type PubSub } from '../../state/redis/pubsub.ts';
 import { stoppingMsMax } from '../listeners/socket-listener.ts';
 import type { RdbFormat, StateDump } from '../service/kv-service.ts';
 import type { Service } from '../service/service.ts';
@@ -31,6 +33,8 @@ export interface RedisHost {
   traffic(): number;
   /** A number that changes whenever this server applies a client's write, but not when a key expires. */
   writes(): number;
+  /** Whether a Sentinel is connected to any server of the cluster. */
+  hasSentinels(): boolean;
   /** Answers the commands that have arrived, closes all Redis connections but this one, and refuses new ones until `admitClients`. */
   drainClients(exceptId?: number): Promise<void>;
   admitClients(): void;
@@ -42,7 +46,7 @@ interface HostParts {
   readonly service: Service;
   readonly store: Store;
   readonly replica: { readonly reserve: { readonly reserveBytes: number } };
-  readonly machine: { readonly clientWriteCount: number };
+  readonly machine: { readonly clientWriteCount: number; readonly pubsub: Pick<PubSub, 'subscribers'> };
   readonly clock: Clock;
 }
 
@@ -64,6 +68,7 @@ export const redisHost = ({ service, store, replica, machine, clock }: HostParts
   }),
   traffic: () => service.redis.statistics.totals.reads,
   writes: () => machine.clientWriteCount,
+  hasSentinels: () => machine.pubsub.subscribers(CHANNEL + HELLO_CHANNEL, service.logTimeMs) > 0,
   drainClients: (exceptId) =>
     new Promise((resolve) => service.redis.clients.drain(exceptId, clock, stoppingMsMax, resolve)),
   admitClients: () => void (service.redis.clients.isDraining = false),

@@ -100,13 +100,16 @@ export class Members implements ReplicaSet {
     await askLeader({ kind: 'transfer', server }, [(message) => admin.ask(own.id, message)]);
   }
 
-  async hasMemberAt({ host, port }: Endpoint): Promise<boolean> {
-    const hosts = this.#context.directory.servers
-      .filter(({ listeners }) => listeners.some((each) => each.protocol === 'redis' && each.port === port))
-      .map(({ hostname }) => hostname);
-    if (hosts.length === 0 || hosts.includes(host)) return hosts.length > 0;
-    const [wanted = [], ...known] = await Promise.all([host, ...hosts].map(addressesOf));
-    return known.flat().some((address) => wanted.includes(address));
+  async memberAt({ host, port }: Endpoint): Promise<number | null> {
+    const servers = this.#context.directory.servers.filter(({ listeners }) =>
+      listeners.some((each) => each.protocol === 'redis' && each.port === port),
+    );
+    const named = servers.find(({ hostname }) => hostname === host);
+    if (servers.length === 0 || named !== undefined) return named?.id ?? null;
+    const [wanted = [], ...known] = await Promise.all(
+      [host, ...servers.map(({ hostname }) => hostname)].map(addressesOf),
+    );
+    return servers.find((_, at) => known[at]?.some((address) => wanted.includes(address)))?.id ?? null;
   }
 
   get #voters(): number[] {

@@ -33,11 +33,15 @@ export interface Credentials {
 
 /** A primary has no `masterauth`, but usually the same password as its replicas. */
 export function credentialsOf(translation: Translation): Credentials {
-  const { user, password, primary } = translation.replication;
+  const { replication } = translation;
   const tls = usesTls(translation) && translation.tls.ca !== '' ? outgoingTlsFiles(translation) : null;
   return {
-    user,
-    password: password || (primary === null ? translation.password : ''),
+    get user() {
+      return replication.user;
+    },
+    get password() {
+      return replication.password || (replication.replicaof === '' ? translation.password : '');
+    },
     tls,
     // The server watches the same files for its peer connections, and logs what happens to them.
     tlsOptions: tls === null ? () => null : outgoingTlsOptions(tls, nodeClock, silentLogger),

@@ -12,7 +12,6 @@ import type { ConfiguredUsers } from '../configured-users.ts';
 import { invalid } from '../syntax.ts';
 import type { Translation } from '../translate.ts';
 import { endpointsAt } from './own-address.ts';
-import { settingsReportOf } from './shared-config.ts';
 
 /** Bitnami's images and charts set one of these on every server. */
 const MODE_VARIABLES = ['REDIS_REPLICATION_MODE', 'VALKEY_REPLICATION_MODE'];
@@ -39,8 +38,7 @@ export function replicaConfigOf(
     startMs,
   }: Pick<WaitSigns, 'isReachable' | 'startMs'> & { readonly environment: Environment },
 ): ReplicaConfig {
-  const { primary, priority, replicasMin, user, password, announcedHost, announcedPort } =
-    translation.replication;
+  const { priority, replicasMin, user, password, announcedHost, announcedPort } = translation.replication;
   const replicas = replicaCount(environment);
   const signs = [
     user,
@@ -52,10 +50,12 @@ export function replicaConfigOf(
   // With a count or `min-replicas-to-write`, the server knows what it is waiting for.
   const expectsReplicas = replicas === null && replicasMin === 0 && signs.some(Boolean);
   return {
-    ...{ primary, replicasMin, isCache: isCache(translation), canVote: priority !== 0 },
+    get primary() {
+      return translation.replication.primary;
+    },
+    ...{ replicasMin, isCache: isCache(translation), canVote: priority !== 0 },
     wait: replicaWait({ isReachable, expectsReplicas, replicas: replicas ?? 0, startMs }),
     needsPassword: !users.wasDefaultOpen,
-    settings: settingsReportOf(translation, users),
     endpointsAt: (host) => endpointsAt(host, translation),
   };
 }

@@ -1,11 +1,9 @@
-/** Connects the joiner of one run to its Redis ports, and applies the server's settings to the cluster (docs/adr/0083-replicaof-joins-a-cluster.md). */
-import { encodeUtf8 } from '../../../base/byte-strings.ts';
+/** Connects the joiner and the role of one run to its Redis ports (docs/adr/0083-replicaof-joins-a-cluster.md). */
 import { withoutMapping } from '../../../base/loopback.ts';
 import { poll } from '../../../base/retry.ts';
-import { invalid, messageOf } from '../../../common/errors.ts';
+import { invalid } from '../../../common/errors.ts';
+import { hashesOf } from '../../../common/password-hash.ts';
 import { supports } from '../../../common/releases.ts';
-import { addressText } from '../../../replication/net/tcp-sockets.ts';
-import { hasCluster } from '../../../server/members/joiner/standing.ts';
 import type { MemberParts } from '../../../server/members/replicaof/local-member.ts';
 import { parseRequest } from '../../../server/members/replicaof/messages.ts';
 import { ReplicaSource } from '../../../server/members/replicaof/replica-source.ts';
@@ -13,7 +11,9 @@ import { needsNoPassword } from '../../../server/protocols/redis/acl/logins.ts';
 import type { Endpoint, Fields } from '../../../server/protocols/redis/cluster-view.ts';
 import type {
   Contact,
+  OwnRules,
   Replication,
+  UserDigest,
   SettingsReport,
   Settlement,
   SettleRequest,
@@ -21,13 +21,20 @@ import type {
 import type { RunningServer } from '../../../server/runtime/setup.ts';
 import type { ConfiguredUsers } from '../configured-users.ts';
 import type { Translation } from '../translate.ts';
-import { differences, isEdited, isUnanimous } from './shared-config.ts';
+import type { Volume } from '../volume.ts';
+import { LeadershipReturn } from './leadership-return.ts';
+import { ServerRole, type RoleParts } from './role.ts';
+import { SharedConfig } from './shared-config.ts';
+import { askMembers } from './survey.ts';
 
 const UNKNOWN_PRIMARY: Endpoint = { host: '?', port: 0 };
+const TICK_MS = 500;
 const SETTINGS_EVERY_MS = 1_000;
 const HANDING_OVER = { delayMs: 50, timeoutMs: 3_000 } as const;
 
-export interface ReplicaSetParts extends Omit<MemberParts, 'isOpen'> {
+export interface ReplicaSetParts
+  extends Omit<MemberParts, 'isOpen' | 'settings'>, Pick<RoleParts, 'saveCopy'> {
+  readonly volume: Volume;
   readonly server: RunningServer;
   readonly translation: Translation;
   readonly configured: ConfiguredUsers;
@@ -40,20 +47,21 @@ export class ReplicaSet implements Replication {
   readonly replicasMin: number;
   readonly priority: number;
   readonly users = (process.env['KVRAFT_REPLICA_USERS'] ?? '').split(/[\s,]+/).filter(Boolean);
-  readonly settings: SettingsReport;
-  readonly parameters: Fields;
+  readonly role: ServerRole;
   readonly #parts: ReplicaSetParts;
+  readonly #shared: SharedConfig;
   readonly #source: ReplicaSource;
   readonly #ended = new AbortController();
   #onJoined: (() => void) | null = null;
 
   constructor(parts: ReplicaSetParts) {
     const { server, configured, translation } = parts;
-    const { primary, replicasMin, priority, user, usesTls, announcedHost, announcedPort } =
-      translation.replication;
+    const { replicasMin, priority } = translation.replication;
     this.#parts = parts;
     const isOpen = (): boolean => needsNoPassword(configured, server.access);
-    const source = (this.#source = new ReplicaSource({ ...parts, isOpen }));
+    const source = (this.#source = new ReplicaSource({ ...parts, isOpen, settings: () => this.settings }));
+    this.role = new ServerRole({ ...parts, source, hasSentinels: () => server.redisHost().hasSentinels() });
+    this.#shared = new SharedConfig({ ...parts, member: source.member, role: this.role });
     this.delay = new Promise((resolve) => {
       source.onChange = () => {
         if (!source.isDelaying) resolve(void (this.delay = null));
@@ -64,18 +72,48 @@ export class ReplicaSet implements Replication {
     });
     this.replicasMin = replicasMin;
     this.priority = priority;
-    this.settings = parts.config.settings;
+  }
+
+  get settings(): SettingsReport {
+    return this.#shared.report;
+  }
+
+  get ownRules(): OwnRules | null {
+    return this.#shared.ownRules;
+  }
+
+  get parameters(): Fields {
+    const { primary, usesTls, announcedHost, announcedPort } = this.#parts.translation.replication;
     const address = primary === null ? '' : `${primary.host} ${primary.port}`;
-    this.parameters = {
-      ...{ replicaof: address, slaveof: address, masteruser: encodeUtf8(user) },
+    return {
+      ...{ replicaof: address, slaveof: address },
       ...{ 'replica-announce-ip': announcedHost, 'replica-announce-port': announcedPort },
       'tls-replication': usesTls ? 'yes' : 'no',
     };
   }
 
+  get digests(): UserDigest[] {
+    const { server, configured } = this.#parts;
+    return [...server.access.users].flatMap(([name, { password }]) => {
+      const used = hashesOf(password).flatMap((hash) => configured.digests.get(hash) ?? []);
+      return [...used, ...(configured.declared.get(name)?.passwords ?? [])].map(
+        (digest) => [name, digest] as const,
+      );
+    });
+  }
+
+  async collectDigests(): Promise<UserDigest[]> {
+    const responses = await askMembers<{ readonly digests?: UserDigest[] }>(
+      this.#source.member,
+      'redis-digests',
+    );
+    return [...this.digests, ...[...responses.values()].flatMap((response) => response?.digests ?? [])];
+  }
+
   get awaitedPrimary(): Endpoint | null {
     const { member, isRefusing } = this.#source;
     const { stage, invitation } = member.record;
+    if (this.role.isWithdrawn) return UNKNOWN_PRIMARY;
     if (stage === 'alone' || stage === 'member')
       // A leader that serves nothing must not call itself the master.
       return isRefusing ? (member.primary ?? (member.local.isLeader ? UNKNOWN_PRIMARY : null)) : null;
@@ -87,11 +125,11 @@ export class ReplicaSet implements Replication {
   get savesByRule(): boolean {
     const { member, contacts, isRefusing } = this.#source;
     if (this.awaitedPrimary !== null || isRefusing) return false;
-    return this.settings.isPrimary || (contacts.isConfirmed && !member.hasMetPrimary);
+    return this.role.isPrimary || (contacts.isConfirmed && !member.hasMetPrimary);
   }
 
   get refusal(): string {
-    return this.#source.refusal;
+    return this.#source.refusal || this.role.refusal;
   }
 
   noteRefusal(reason: string): void {
@@ -132,15 +170,21 @@ export class ReplicaSet implements Replication {
 
   /** `configure` gives the cluster this server's users and settings. It is null if they are applied already. */
   start(configure: (() => Promise<void>) | null): void {
-    const options = {
-      delayMs: SETTINGS_EVERY_MS,
-      signal: this.#ended.signal,
-      ref: false,
-      clock: this.#parts.clock,
-    };
+    const { server, clock } = this.#parts;
+    const { member } = this.#source;
+    const repeat = (delayMs: number, isDone: () => Promise<boolean>): void =>
+      void poll(isDone, { delayMs, clock, signal: this.#ended.signal, ref: false }).catch(() => undefined);
+    const isWanted = (): boolean =>
+      this.role.isPrimary && this.refusal === '' && !server.redisHost().hasSentinels();
+    const leadership = new LeadershipReturn(member, isWanted);
     this.#source.start();
-    this.#source.contacts.onPrimary = (settings) => this.#compareSettings(settings);
-    if (configure !== null) poll(() => this.#configure(configure), options).catch(() => undefined);
+    this.#source.contacts.onPrimary = (settings) => this.#shared.compareWith(settings);
+    if (configure !== null) repeat(SETTINGS_EVERY_MS, () => this.#shared.apply(configure));
+    repeat(TICK_MS, async () => {
+      await this.role.tick();
+      await leadership.tick();
+      return false;
+    });
   }
 
   /** Before a stop, a voter gives its vote to a spare. A sole voter keeps it, because it is the server that the operator protects. */
@@ -164,59 +208,5 @@ export class ReplicaSet implements Replication {
   stop(): void {
     this.#source.stop();
     this.#ended.abort();
-  }
-
-  #compareSettings(other: SettingsReport): void {
-    const { config, logger } = this.#parts;
-    if (!other.isPrimary || config.primary === null) return;
-    const names = differences(this.settings, other);
-    if (names.length === 0) return logger.applied('replicated settings');
-    logger.ignoring(
-      'replicated settings',
-      `ignoring ${names.join(', ')} of this server, because the configuration of ${addressText(config.primary)} applies to the whole cluster: give all servers the same`,
-    );
-  }
-
-  /** Returns true when there is nothing more to apply in this run. */
-  async #configure(configure: () => Promise<void>): Promise<boolean> {
-    const { member } = this.#source;
-    const { logger } = this.#parts;
-    if (!hasCluster(member.local) || member.local.hasLeader !== true) return false;
-    if (!this.settings.isPrimary && !isEdited(this.settings, member.record.settings)) return true;
-    try {
-      if (!(await this.#isUnanimous())) return false;
-      await configure();
-      if (member.record.stage === 'member') member.remember({ settings: this.settings.digests });
-      logger.succeeded('redis-settings');
-      return true;
-    } catch (error) {
-      if (!member.isOver) logger.failed('redis-settings', messageOf(error));
-      return false;
-    }
-  }
-
-  async #isUnanimous(): Promise<boolean> {
-    const { network, logger } = this.#parts;
-    const { entries, serverId } = this.#source.member.local;
-    const reports = await Promise.all(
-      entries.flatMap(({ id, at }) =>
-        at === null || id === serverId
-          ? []
-          : network.askPeer({ host: at.host, port: at.logPort }, { ask: 'redis-settings' }).then(
-              (answer) => (answer as { readonly settings?: SettingsReport | null } | null)?.settings ?? null,
-              () => null,
-            ),
-      ),
-    );
-    const counts = isUnanimous(this.settings, reports);
-    if (counts) logger.applied('edited settings');
-    else
-      logger.ignoring(
-        'edited settings',
-        this.settings.isPrimary
-          ? 'the users and settings of this server do not apply, because another server without replicaof has different ones: give one of them a replicaof, or both the same configuration'
-          : 'the edited users and settings of this server do not apply yet: give the server without replicaof the same, and restart it. If every server has a replicaof, they apply when all have them',
-      );
-    return counts;
   }
 }

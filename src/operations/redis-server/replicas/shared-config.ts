@@ -1,14 +1,24 @@
 /** Decides whose configuration gives a cluster its users and its replicated settings. */
 import { isDeepStrictEqual } from 'node:util';
+import { messageOf } from '../../../common/errors.ts';
 import { sha256Of } from '../../../common/password-hash.ts';
+import { addressText } from '../../../replication/net/tcp-sockets.ts';
+import { hasCluster } from '../../../server/members/joiner/standing.ts';
+import type { LocalMember } from '../../../server/members/replicaof/local-member.ts';
 import { lineOf } from '../../../server/protocols/redis/acl/descriptions.ts';
-import type { SettingsReport } from '../../../server/protocols/redis/replication.ts';
+import type { OwnRules, SettingsReport } from '../../../server/protocols/redis/replication.ts';
 import type { ConfiguredUsers } from '../configured-users.ts';
 import type { Translation } from '../translate.ts';
+import type { ServerRole } from './role.ts';
+import { surveyMembers } from './survey.ts';
 
-export function settingsReportOf(translation: Translation, users: ConfiguredUsers): SettingsReport {
+type Digests = SettingsReport['digests'];
+
+const USERS = 'the users and passwords';
+
+function digestsOf(translation: Translation, users: ConfiguredUsers): Digests {
   const values = {
-    'the users and passwords': Array.from(users.initial, ([name, user]) => lineOf(name, user)).sort(),
+    [USERS]: Array.from(users.declared, ([name, user]) => lineOf(name, user)).sort(),
     'rename-command': Array.from(translation.renamed, (names) => names.join(' ')).sort(),
     maxmemory: [translation.maxmemory.bytes, translation.maxmemory.evict],
     databases: translation.databases,
@@ -17,24 +27,137 @@ export function settingsReportOf(translation: Translation, users: ConfiguredUser
     'tracking-table-max-keys': translation.trackedKeysMax,
     'client-output-buffer-limit pubsub': translation.outputLimits.subscribers,
   };
-  return {
-    isPrimary: translation.replication.primary === null,
-    digests: Object.fromEntries(
-      Object.entries(values).map(([name, value]) => [name, sha256Of(JSON.stringify([value]))]),
-    ),
-  };
+  return Object.fromEntries(
+    Object.entries(values).map(([name, value]) => [name, sha256Of(JSON.stringify([value]))]),
+  );
 }
+
+/** Stands for what a replica enforces by itself if the cluster has something else. */
+const rulesIn = (digests: Digests): string => `${digests[USERS]} ${digests['rename-command']}`;
 
 /** The names of the settings that differ. Another version can know more of them. */
-export const differences = (own: SettingsReport, other: SettingsReport): string[] =>
+const differences = (own: SettingsReport, other: SettingsReport): string[] =>
   Object.keys(own.digests).filter((name) => (other.digests[name] ?? own.digests[name]) !== own.digests[name]);
 
-/** Whether all primaries agree with a configuration, or without any, all members. `others` has null for a member that does not respond. */
-export function isUnanimous(own: SettingsReport, others: readonly (SettingsReport | null)[]): boolean {
+/** The primaries, or without any, all members. `others` has null for a member that does not respond. */
+function deciding(
+  own: SettingsReport,
+  others: readonly (SettingsReport | null)[],
+): readonly (SettingsReport | null)[] {
   const primaries = others.filter((other) => other?.isPrimary);
-  const deciding = own.isPrimary || primaries.length > 0 ? primaries : others;
-  return deciding.every((other) => other !== null && differences(own, other).length === 0);
+  return own.isPrimary || primaries.length > 0 ? primaries : others;
 }
 
-export const isEdited = (own: SettingsReport, earlier: SettingsReport['digests'] | undefined): boolean =>
-  !isDeepStrictEqual(own.digests, earlier);
+export const isUnanimous = (own: SettingsReport, others: readonly (SettingsReport | null)[]): boolean =>
+  deciding(own, others).every((other) => other !== null && differences(own, other).length === 0);
+
+export interface SharedConfigParts {
+  readonly member: LocalMember;
+  readonly role: ServerRole;
+  readonly translation: Translation;
+  readonly configured: ConfiguredUsers;
+}
+
+/** Applies the configuration of one run to the cluster, or finds out whether the cluster has the same. */
+export class SharedConfig {
+  /** Null if the cluster has them too, or is about to get them. */
+  ownRules: OwnRules | null = null;
+  readonly #parts: SharedConfigParts;
+  /** A server that becomes the primary by a command applies nothing. */
+  readonly #isSource: boolean;
+  #digests: Digests;
+  #isCompared: boolean;
+
+  constructor(parts: SharedConfigParts) {
+    const { member, translation, configured } = parts;
+    this.#parts = parts;
+    this.#isSource = translation.replication.primary === null;
+    this.#digests = digestsOf(translation, configured);
+    this.#isCompared = parts.role.isPrimary || member.record.sharedRules === rulesIn(this.#digests);
+    if (!this.#isCompared) this.#noteRules(false);
+    configured.onDeclared = () => {
+      this.#digests = digestsOf(translation, configured);
+      // ACL SAVE and ACL LOAD leave the names of commands as they are.
+      this.#noteRules(this.ownRules === null || translation.renamed.size === 0);
+    };
+  }
+
+  get report(): SettingsReport {
+    const { member, role } = this.#parts;
+    return {
+      isPrimary: role.isPrimary,
+      follows: role.follows,
+      isLeader: member.local.isLeader,
+      digests: this.#digests,
+    };
+  }
+
+  /** Takes note of the member at the `replicaof` address. */
+  compareWith(other: SettingsReport): void {
+    const { config, logger } = this.#parts.member.parts;
+    if (!other.isPrimary || config.primary === null) return;
+    this.#compareRules([other]);
+    const names = differences(this.report, other);
+    if (names.length === 0) return logger.applied('replicated settings');
+    const limit = this.ownRules === null ? '' : ', and this server allows its clients only what both allow';
+    logger.ignoring(
+      'replicated settings',
+      `${names.join(', ')} of this server differ from those of ${addressText(config.primary)}, whose configuration applies to the whole cluster${limit}: give all servers the same`,
+    );
+  }
+
+  /** `configure` gives the cluster this server's users and settings. Returns true when there is nothing more to do in this run. */
+  async apply(configure: () => Promise<void>): Promise<boolean> {
+    const { member, role } = this.#parts;
+    const { logger } = member.parts;
+    if (!hasCluster(member.local) || member.local.hasLeader !== true) return false;
+    const isDue =
+      (this.#isSource && role.isPrimary) || !isDeepStrictEqual(this.#digests, member.record.settings);
+    if (!isDue && this.#isCompared) return !role.isUndecided;
+    try {
+      const others = await surveyMembers(member);
+      if (!role.isPrimary) this.#compareRules(deciding(this.report, others));
+      if (!isDue || role.isUndecided || !this.#counts(others)) return false;
+      await configure();
+      if (member.record.stage === 'member') member.remember({ settings: this.#digests });
+      this.#noteRules(true);
+      logger.succeeded('redis-settings');
+      return true;
+    } catch (error) {
+      if (!member.isOver) logger.failed('redis-settings', messageOf(error));
+      return false;
+    }
+  }
+
+  #counts(others: readonly (SettingsReport | null)[]): boolean {
+    const { logger } = this.#parts.member.parts;
+    const own = { ...this.report, isPrimary: this.#isSource && this.#parts.role.isPrimary };
+    const counts = isUnanimous(own, others);
+    if (counts) logger.applied('edited settings');
+    else
+      logger.ignoring(
+        'edited settings',
+        own.isPrimary
+          ? 'the users and settings of this server do not apply, because another server without replicaof has different ones: give one of them a replicaof, or both the same configuration'
+          : 'the edited users and settings of this server do not apply yet: give the server without replicaof the same, and restart it. If every server has a replicaof, they apply when all have them',
+      );
+    return counts;
+  }
+
+  #compareRules(others: readonly (SettingsReport | null)[]): void {
+    const areEqual = others.every(
+      (other) => other !== null && rulesIn(other.digests) === rulesIn(this.#digests),
+    );
+    // Among replicas alone, a difference can be the start of an edit of all of them.
+    if (!areEqual && !others.some((other) => other?.isPrimary)) return;
+    this.#isCompared = true;
+    this.#noteRules(areEqual);
+  }
+
+  #noteRules(areShared: boolean): void {
+    const { member, configured, translation } = this.#parts;
+    this.ownRules = areShared ? null : { users: configured.declared, renamed: translation.renamed };
+    if (member.record.stage !== 'alone')
+      member.remember({ sharedRules: areShared ? rulesIn(this.#digests) : undefined });
+  }
+}

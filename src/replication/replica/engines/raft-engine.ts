@@ -196,7 +196,8 @@ export class RaftEngine implements ReplicaEngine {
     requests.readBarrier(deadlineMs, ({ ok }) => {
       if (!ok) return done({ state: 'not-yet', reason: 'a majority of the servers is not responding' });
       const state = { known: membership.known, release: release.current, logTimeMs: logTime.nowMs() };
-      done(beginChange(change, { node, addressBook, recorder: this.#recorder, ...state }));
+      const prefer = (spare: MemberId): void => this.#votes.prefer(spare);
+      done(beginChange(change, { node, addressBook, prefer, recorder: this.#recorder, ...state }));
       schedule();
     });
   }

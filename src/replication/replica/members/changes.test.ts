@@ -34,6 +34,7 @@ function leaderOf(voters: readonly number[], release = 2, hosts: readonly string
   };
   const change = (wish: MemberChange): ChangeAnswer =>
     beginChange(wish, {
+      prefer: () => undefined,
       node,
       addressBook,
       recorder,

@@ -66,6 +66,8 @@ export interface ChangeOptions {
   readonly recorder: Pick<AddressRecorder, 'isInFlight' | 'write'>;
   /** The cluster version. */
   readonly release: number;
+  /** See `VoteAssigner`. */
+  readonly prefer: (spare: MemberId) => void;
 }
 
 const DONE: ChangeAnswer = { state: 'done' };
@@ -267,11 +269,21 @@ function forget(server: number, conf: ConfState, { addressBook, recorder }: Chan
   return BEGUN;
 }
 
-function transfer(server: number, { node }: ChangeOptions): ChangeAnswer {
+function transfer(server: number, { node, addressBook, prefer }: ChangeOptions): ChangeAnswer {
   if (serverOf(node.id) === server) return DONE;
-  const successor = node.confState().voters.findLast((voter) => serverOf(voter) === server);
+  const entry = addressBook.entryOf(server);
+  const isManaged = entry?.voting !== undefined;
+  const { voters, learners } = node.confState();
+  const successor = voters.findLast((voter) => serverOf(voter) === server);
+  const spare = learners.findLast((learner) => serverOf(learner) === server);
+  if (successor === undefined && spare !== undefined && isManaged && entry.copy !== true) {
+    prefer(spare);
+    return notYet(`server ${server} needs a vote first, and must have caught up for that`);
+  }
   if (successor === undefined) return refused(`server ${server} is not a voter and cannot become the leader`);
-  const isThere = node.progress().some(({ member, recentActive }) => member === successor && recentActive);
-  if (!isThere) return notYet(`server ${server} is not responding to the leader`);
+  const peer = node.progress().find(({ member }) => member === successor);
+  if (peer?.recentActive !== true) return notYet(`server ${server} is not responding to the leader`);
+  // Writes wait until the successor has the whole log, and these servers ask by themselves.
+  if (isManaged && !keepsUp(peer, node.lastIndex)) return notYet(`server ${server} is catching up`);
   return node.transferLeadership(successor) ? BEGUN : notYet('a leadership change is in progress');
 }

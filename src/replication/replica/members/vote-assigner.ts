@@ -13,10 +13,13 @@ import { decideVotes, REMOVE_AFTER_MS, type ObservedMember, type VoteDecision } 
 const DECIDE_EVERY_MS = 50;
 /** Writes wait during a leadership transfer, so one that fails is not repeated at once. */
 const HAND_OVER_EVERY_MS = 1_000;
+/** A request for the leadership is repeated more often than this, until its sender gives up. */
+const PREFER_MS = 1_000;
 
 const MESSAGES: Readonly<Record<ConfChangeStep['type'], string>> = {
   'add-voter': 'a spare becomes a voter',
-  'add-learner': 'a voter becomes a spare, because it is down, is stopping or must not vote',
+  'add-learner':
+    'a voter becomes a spare, because it is down, is stopping, must not vote, or makes way for the next leader',
   remove: 'removing a spare that is down',
 };
 
@@ -40,9 +43,15 @@ export class VoteAssigner {
   /** When each server that has not joined was first observed. */
   #expectedMs = new Map<number, number>();
   #dueMs = 0;
+  #preferred: { readonly member: MemberId; readonly untilMs: number } | null = null;
 
   constructor(options: VoteAssignerOptions) {
     this.#options = options;
+  }
+
+  /** Gives a spare a vote, if that is possible soon. */
+  prefer(member: MemberId): void {
+    this.#preferred = { member, untilMs: this.#options.clock.monotonicMs() + PREFER_MS };
   }
 
   tick(): void {
@@ -60,7 +69,8 @@ export class VoteAssigner {
     const members = this.#observe(conf, nowMs);
     const isChanging = conf.votersOutgoing.length > 0 || node.confStateAt(node.appliedIndex) !== conf;
     if (isChanging || recorder.isInFlight) return;
-    const decision = decideVotes(members, node.id, addressBook.replicasMin);
+    const preferred = nowMs < (this.#preferred?.untilMs ?? 0) ? this.#preferred?.member : null;
+    const decision = decideVotes(members, node.id, addressBook.replicasMin, preferred);
     if (decision === null) this.#forgetAbsent(conf, nowMs);
     else this.#carryOut(decision, nowMs);
   }

@@ -15,7 +15,7 @@ const TRAITS: Readonly<Record<string, Partial<ObservedMember>>> = {
 };
 
 /** Each word is a voter or a spare with its traits. The first one leads. */
-function decide(cluster: string, replicasMin = 0): string {
+function decide(cluster: string, replicasMin = 0, preferred: number | null = null): string {
   const members = cluster.split(' ').map((word, member): ObservedMember => {
     const healthy = {
       isVoter: false,
@@ -27,7 +27,7 @@ function decide(cluster: string, replicasMin = 0): string {
     };
     return Object.assign({ member, ...healthy }, ...word.split(':').map((trait) => TRAITS[trait]));
   });
-  const decision = decideVotes(members, 0, replicasMin);
+  const decision = decideVotes(members, 0, replicasMin, preferred);
   if (decision === null) return '';
   if (decision.kind === 'hand-over') return `hand-over ${decision.successors.join()}`;
   return decision.steps.map(({ type, member }) => `${type} ${member}`).join(', ');
@@ -99,3 +99,17 @@ test('a spare is removed after a long silence, or when another member has taken 
     ['V S:silent:shared S:shared', ''],
     ['V S:down:shared S:down:shared', ''],
   ));
+
+test('the spare that is to lead takes the vote of a follower, or of a sole voter, once it has caught up', () => {
+  for (const [cluster, preferred, decision] of [
+    ['V V V S S', 4, 'add-voter 4, add-learner 2'],
+    ['V V:lagging V S', 3, 'add-voter 3, add-learner 1'],
+    ['V V V:down S S', 4, 'add-voter 4, add-learner 2'],
+    ['V S', 1, 'add-voter 1, add-learner 0'],
+    ['V V V S:lagging', 3, ''],
+    ['V V V S:copy', 3, ''],
+    ['V V:fixed V:fixed S', 3, ''],
+    ['V V V S', 1, ''],
+  ] as const)
+    assert.equal(decide(cluster, 0, preferred), decision, cluster);
+});

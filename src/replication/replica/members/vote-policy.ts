@@ -40,17 +40,20 @@ const hasQuorum = (voters: readonly ObservedMember[]): boolean =>
 
 const step = (type: ConfChangeStep['type'], { member }: ObservedMember): ConfChangeStep => ({ type, member });
 
-/** Returns the next change, or null if there is nothing to do. The configuration must not be joint. */
+/** Returns the next change, or null if there is nothing to do. The configuration must not be joint. The `preferred` spare is to become the leader. */
 export function decideVotes(
   members: readonly ObservedMember[],
   leader: MemberId,
   replicasMin: number,
+  preferred: MemberId | null = null,
 ): VoteDecision | null {
   const voters = members.filter(({ isVoter }) => isVoter);
   const spares = members.filter((each) => !each.isVoter && each.isManaged && each.isEligible && each.isReady);
+  const candidate = spares.find(({ member }) => member === preferred);
   return (
-    replacement(voters, spares[0], leader) ??
+    replacement(voters, candidate ?? spares[0], leader) ??
     promotion(voters, spares, replicasMin) ??
+    exchange(voters, candidate, leader) ??
     (hasQuorum(voters) ? removal(members) : null)
   );
 }
@@ -70,6 +73,22 @@ function replacement(
   if (leaving.member === leader && successors.length > 0)
     return { kind: 'hand-over', successors: successors.map(({ member }) => member) };
   return { kind: 'change', steps: [step('add-voter', spare), step('add-learner', leaving)] };
+}
+
+/** A sole voter gives up its own vote. */
+function exchange(
+  voters: readonly ObservedMember[],
+  spare: ObservedMember | undefined,
+  leader: MemberId,
+): VoteDecision | null {
+  const others = voters.filter(
+    ({ isManaged, member }) => isManaged && (member !== leader || voters.length === 1),
+  );
+  const leaving = others.find(({ isReady }) => !isReady) ?? others.at(-1);
+  if (spare === undefined || leaving === undefined) return null;
+  return hasQuorum([...voters.filter((voter) => voter !== leaving), spare])
+    ? { kind: 'change', steps: [step('add-voter', spare), step('add-learner', leaving)] }
+    : null;
 }
 
 function promotion(

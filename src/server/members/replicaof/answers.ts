@@ -63,7 +63,7 @@ export class Answers {
 
   #describe(from: Introduction | undefined): Description {
     const { member, joiner, contacts } = this.#parts;
-    const { config, volume, isOpen } = member.parts;
+    const { settings, volume, isOpen } = member.parts;
     const { introduction, addresses } = member;
     const callers = joiner
       .answers(introduction)
@@ -74,7 +74,7 @@ export class Answers {
       );
     const description = {
       standing: { ageMs: introduction.isUnused ? 0 : null, ...introduction },
-      ...{ addresses, callers, settings: config.settings, loaded: volume.loaded, isOpen: isOpen() },
+      ...{ addresses, callers, settings: settings(), loaded: volume.loaded, isOpen: isOpen() },
     };
     if (from !== undefined && callers.length < CALLERS_MAX) contacts.hear(from, 0, 'caller');
     joiner.check();

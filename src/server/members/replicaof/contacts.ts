@@ -19,6 +19,8 @@ const SUGGESTED_MS = 10_000;
 /** Hosts have been validated, and no name consists of digits or has a colon. */
 const IP_ADDRESS = /^[\d.]+$|:/;
 
+const NO_RESPONSE = 'it has not responded yet';
+
 interface Target extends Endpoint {
   /** The member that belongs there, if that is known. */
   readonly expected: number | undefined;
@@ -27,7 +29,7 @@ interface Target extends Endpoint {
 
 export class Contacts {
   /** The last response at the `replicaof` address, or why there was none. */
-  primary: Description | string = 'it has only just started';
+  primary: Description | string = NO_RESPONSE;
   /** Whether a server at the `replicaof` address has confirmed this server's cluster since the start. */
   isConfirmed = false;
   /** Members that are at other addresses than this server has recorded. */
@@ -78,6 +80,12 @@ export class Contacts {
       });
     }
     return targets.length > 0;
+  }
+
+  /** Call this when REPLICAOF has named another primary, or none. */
+  forgetPrimary(): void {
+    this.primary = NO_RESPONSE;
+    this.isConfirmed = this.#member.hasMetPrimary = false;
   }
 
   /** Takes note of a server that has contacted this one, or its primary. */

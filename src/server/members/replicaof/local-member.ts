@@ -18,6 +18,7 @@ import type { ReplicaWait } from './replica-wait.ts';
 
 /** What a server's configuration says about replication. */
 export interface ReplicaConfig {
+  /** REPLICAOF can change it at any time. */
   readonly primary: Endpoint | null;
   /** True without `save` rules and an append-only file. */
   readonly isCache: boolean;
@@ -27,7 +28,6 @@ export interface ReplicaConfig {
   readonly wait: ReplicaWait;
   /** Whether its users have passwords, which those of the primary must not replace with none. */
   readonly needsPassword: boolean;
-  readonly settings: SettingsReport;
   /** What it announces if its machine has this address. */
   readonly endpointsAt: (host: string) => ServerEndpoints;
 }
@@ -60,6 +60,7 @@ export interface MemberParts {
   readonly logger: FailureLog;
   /** The address of this machine at the start, or null if no other server has needed it yet. */
   readonly host: string | null;
+  readonly settings: () => SettingsReport;
   readonly secrets: () => Pick<Invitation, 'secret' | 'token'>;
   /** Whether clients need no password now. */
   readonly isOpen: () => boolean;

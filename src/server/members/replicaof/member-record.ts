@@ -31,6 +31,12 @@ export interface MemberRecord {
   readonly met?: { readonly address: string; readonly serverId: number } | undefined;
   /** The settings with which it has joined, or which it has last applied. */
   readonly settings?: SettingsReport['digests'] | undefined;
+  /** A digest of its own users and command names, while the cluster has the same. */
+  readonly sharedRules?: string | undefined;
+  /** The address of its last `replicaof` directive. A member keeps it until the removal of that directive has been explained. */
+  readonly replicaof?: string | undefined;
+  /** What REPLICAOF has put in the place of that directive, or of its absence. */
+  readonly told?: { readonly primary: Endpoint | null } | undefined;
 }
 
 /** The volume of one server. Each change is durable when it returns. */
@@ -44,8 +50,8 @@ export interface MemberVolume {
   clearData(keeps: boolean): string | null;
   /** Stores what the members of a cluster have in common. */
   adopt(invitation: Invitation): void;
-  /** Makes the next start of a volume without data a first one. */
-  forgetSync(): void;
+  /** Makes the next start of a volume without data a first one, with a new secret and token. */
+  forgetCluster(): void;
 }
 
 const NO_MEMBER = { clusterId: undefined, joins: undefined, addresses: undefined } as const;
@@ -65,8 +71,15 @@ export function prepareVolume(volume: MemberVolume, hasPrimary: boolean, logger:
     return volume.updateMember({ ...NO_MEMBER, stage: 'waiting' });
   }
   // Without its `replicaof`, a server that has never joined is a primary.
-  volume.forgetSync();
-  volume.updateMember({ ...NO_MEMBER, stage: 'alone', host: undefined, replaces: [], discards: undefined });
+  volume.forgetCluster();
+  volume.updateMember({
+    ...NO_MEMBER,
+    stage: 'alone',
+    host: undefined,
+    met: undefined,
+    replaces: [],
+    discards: undefined,
+  });
 }
 
 /** Replaces the placeholder with the identity that a cluster expects. */

@@ -55,7 +55,7 @@ export class ReplicaSource implements Source {
   #ledMs = 0;
   #handOverMs = 0;
   #isEnlisting = false;
-  #isRecovering = false;
+  #isSuspended = false;
 
   constructor(parts: MemberParts) {
     this.#parts = parts;
@@ -88,6 +88,16 @@ export class ReplicaSource implements Source {
   /** The error for every command that uses data, with its code, or an empty string. */
   get refusal(): string {
     return this.member.isOver && this.#decision.step === 'rebuild' ? LOADING_CLUSTER : this.#refusal;
+  }
+
+  /** Suspends the joiner for good. The server can still start another run. */
+  leave(): void {
+    this.#isSuspended = true;
+  }
+
+  /** Whether Redis's files can have writes that the cluster lacks. */
+  get hasChangedFiles(): boolean {
+    return this.#files.difference !== '';
   }
 
   /** Whether the server keeps data that it does not serve. */
@@ -135,7 +145,7 @@ export class ReplicaSource implements Source {
   }
 
   local(): Local | null {
-    if (this.member.isOver || this.#isRecovering || this.#startedMs === Infinity) return null;
+    if (this.member.isOver || this.#isSuspended || this.#startedMs === Infinity) return null;
     const own = this.member.local;
     const { difference } = this.#files;
     // A placeholder serves nothing anyway, and compares its files before it joins.
@@ -258,8 +268,8 @@ export class ReplicaSource implements Source {
 
   async found(): Promise<void> {
     const { server, config, logger } = this.#parts;
-    this.#isRecovering = true;
-    await server.recover().finally(() => (this.#isRecovering = false));
+    this.#isSuspended = true;
+    await server.recover().finally(() => (this.#isSuspended = false));
     const message =
       'most voters have lost their data, so this server has become the only voter of a new cluster';
     if (config.isCache) logger.failed('lost-writes', `${message}; the cache can lack its last writes`);
@@ -419,7 +429,7 @@ export class ReplicaSource implements Source {
 
   async #useInvitation(invitation: Invitation): Promise<void> {
     const { member } = this;
-    const { network, volume, config, logger } = this.#parts;
+    const { network, volume, settings, logger } = this.#parts;
     if (this.#files.difference === null) await this.#files.compareWith(invitation.loaded);
     if (this.#files.difference !== '') return;
     // The members can have moved since the invitation.
@@ -444,7 +454,7 @@ export class ReplicaSource implements Source {
       { clusterId: admission.joins.clusterId },
       `joining the cluster as server ${admission.serverId}`,
     );
-    member.remember({ invitation, settings: config.settings.digests });
+    member.remember({ invitation, settings: settings().digests });
     member.restart(() => prepareToJoin(volume, invitation, admission));
   }
 }

@@ -67,8 +67,8 @@ export interface ReplicaSet {
   countCopies(index: number, count: number, waitMs: number): Promise<number>;
   /** Makes a voter the leader. Rejects with a `KvraftError`. */
   transfer(server: number): Promise<void>;
-  /** Whether a member is at this address, under any name. Never rejects. */
-  hasMemberAt(endpoint: Endpoint): Promise<boolean>;
+  /** The member at this address, under any name, or null. Never rejects. */
+  memberAt(endpoint: Endpoint): Promise<number | null>;
 }
 
 /** What a Redis port needs to know about its server and the cluster. */

@@ -32,7 +32,9 @@ import {
 } from './data-gate.ts';
 import { DataRequest } from './data-request.ts';
 import { EagerStep } from './eager-step.ts';
-import { isReplicated, type PortMode } from './cluster-view.ts';
+import { ownDenial, withOwnName } from './acl/own-rules.ts';
+import type { PortMode } from './cluster-view.ts';
+import { asReadOnly, isWritingScript, READ_ONLY, refusesWrite, withReadOnlyError } from './read-only.ts';
 import {
   NO_LOGIN,
   type Handler,
@@ -123,13 +125,20 @@ function lookUp(args: Args, isQueued: boolean): Command | PortCommand | RedisErr
   return containers.has(name) ? unknownSubcommand(name, subcommand) : unknownCommand(args);
 }
 
+/** Returns null if the client has called a renamed command by its original name. */
+function withOriginalName({ principal, setup }: RedisClient, given: Args): Args | null {
+  const permissions = principal.enforcedPermissions;
+  const shared = permissions === null ? given : permissions.withOriginalName(given);
+  const own = setup.cluster.replication?.ownRules ?? null;
+  return own === null ? shared : withOwnName(own, given, shared);
+}
+
 /** Changes the client's state as far as later commands of the same group depend on it. */
 export function plan(client: RedisClient, given: Args | RespFault): Step {
   client.planned = null;
   if (given instanceof RespFault) return planFault(client, given);
   if (client.isEarly) return () => refuseEarlyClient(client);
-  const permissions = client.principal.enforcedPermissions;
-  const args = permissions === null ? given : permissions.withOriginalName(given);
+  const args = withOriginalName(client, given);
   if (args === null) return reject(client, [], unknownCommand(given));
   const step = planCommand(client, args);
   const { tracker } = client;
@@ -146,7 +155,8 @@ function planCommand(client: RedisClient, args: Args): Step {
   const command = lookUp(args, transaction !== null);
   if (command instanceof RedisError) return reject(client, args, command);
   const own = isPortCommand(command) ? command : null;
-  if (own !== null && failoverCommands.includes(own) && !isReplicated(client.setup.cluster))
+  const { replication } = client.setup.cluster;
+  if (own !== null && replication === undefined && failoverCommands.includes(own))
     return reject(client, args, leftOut(args) ?? unknownCommand(args));
   client.lastCommand = command.name;
   const runsScript = !isPortCommand(command) && command.script !== undefined;
@@ -164,6 +174,9 @@ function planCommand(client: RedisClient, args: Args): Step {
   // It also checks whether a role denies such a command, and confirms the denial behind a read barrier.
   const denial = own !== null || transaction !== null ? refuseIfDenied(client, command.name, args) : null;
   if (denial !== null) return reject(client, args, denial);
+  const rules = replication?.ownRules ?? null;
+  const localDenial = rules === null ? null : ownDenial(client, rules, command, args);
+  if (localDenial !== null) return reject(client, args, localDenial);
   if (client.isSubscribed && client.resp === 2 && !command.flags.has('subscribed')) {
     const allowed =
       'only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context';
@@ -172,8 +185,8 @@ function planCommand(client: RedisClient, args: Args): Step {
   const excess =
     loadingRefusal(client, command) ?? (isPortCommand(command) ? null : valueExcess(client, command, args));
   if (excess !== null) return reject(client, args, excess);
-  if (client.setup.cluster.replication !== undefined && usesData(command)) {
-    const refusal = dataRefusal(client) ?? replicasRefusal(client, command, args);
+  if (replication !== undefined && usesData(command)) {
+    const refusal = dataRefusal(client) ?? writeRefusal(client, command, args);
     if (refusal !== null) return reject(client, args, refusal);
     client.connection.closeWithoutLeader();
   }
@@ -184,7 +197,10 @@ function planCommand(client: RedisClient, args: Args): Step {
     activity.answered(client.principal, own.name);
   if (transaction !== null && !command.flags.has('unqueued'))
     return command.name === 'exec' ? exec(client, transaction) : enqueue(client, transaction, own, args);
-  if (!isPortCommand(command)) return planData(client, command, args);
+  if (!isPortCommand(command))
+    return isWritingScript(command) && client.isReadOnly
+      ? planReadOnlyScript(client, command, args)
+      : planData(client, command, args);
   if (command.flags.has('eager')) return new EagerStep(() => command.run(client, args), commandBytes(args));
   if (!command.flags.has('instant')) return () => command.run(client, args);
   const result = command.run(client, args);
@@ -192,21 +208,51 @@ function planCommand(client: RedisClient, args: Args): Step {
 }
 
 /** EXEC checks the commands of its block again. */
-function replicasRefusal(client: RedisClient, command: Command | PortCommand, args: Args): RedisError | null {
-  const isRefused =
-    command.name === 'exec'
-      ? client.transaction?.commands.some((queued) =>
-          lacksReplicas(client, lookUp(queued, true) as Command | PortCommand, queued),
-        )
-      : lacksReplicas(client, command, args);
-  return isRefused !== true ? null : client.isGuest ? NO_LOGIN : NO_REPLICAS;
+function writeRefusal(client: RedisClient, command: Command | PortCommand, args: Args): RedisError | null {
+  if (command.name === 'exec') {
+    for (const queued of client.transaction?.commands ?? []) {
+      const refusal = writeRefusal(client, lookUp(queued, true) as Command | PortCommand, queued);
+      if (refusal !== null) return refusal;
+    }
+    return null;
+  }
+  const refusal = refusesWrite(client, command)
+    ? READ_ONLY
+    : lacksReplicas(client, command, args)
+      ? NO_REPLICAS
+      : null;
+  if (refusal === null) return null;
+  return client.isGuest
+    ? NO_LOGIN
+    : (refuseIfDenied(client, command.name, args) ?? refuseIfUnmatched(client, args) ?? refusal);
 }
 
-/** Whether a command has to wait for `Replication.delay` before it is planned. During a load, it gets Redis's reply at once. */
-export function isDelayed({ principal, setup }: RedisClient, given: Args): boolean {
-  if (setup.cluster.snapshots?.isLoading === true) return false;
-  const command = lookUp(principal.enforcedPermissions?.withOriginalName(given) ?? given, false);
-  return !(command instanceof RedisError) && usesData(command);
+function planReadOnlyScript(client: RedisClient, command: Command, given: Args): Step {
+  const denial = client.isGuest ? null : refuseIfDenied(client, command.name, given);
+  if (denial !== null) return reject(client, given, denial);
+  const args = asReadOnly(command, given);
+  const step = planData(client, lookUp(args, true) as Command, args);
+  if (step instanceof DataRequest) step.finish = withReadOnlyError;
+  return step;
+}
+
+/** Returns what a command has to wait for before it is planned: `Replication.delay`, or the end of a CLIENT PAUSE. */
+export function delayOf(client: RedisClient, given: Args): Promise<void> | null {
+  const { cluster, service } = client.setup;
+  const { pause } = service.redis.clients;
+  // During a load, a command gets Redis's reply at once.
+  const delay = cluster.snapshots?.isLoading === true ? null : (cluster.replication?.delay ?? null);
+  if (delay === null && pause === null) return null;
+  const args = withOriginalName(client, given) ?? given;
+  const command = lookUp(args, false);
+  if (command instanceof RedisError) return null;
+  if (delay !== null && usesData(command)) return delay;
+  const all = command.name === 'exec' ? (client.transaction?.commands ?? []) : [args];
+  const mayWrite = (each: Args): boolean => {
+    const row = lookUp(each, true);
+    return 'access' in row && service.redis.scripts.needsLog(row, each);
+  };
+  return pause !== null && (pause.includesReads || all.some(mayWrite)) ? pause.ended : null;
 }
 
 /** The parser admits any argument that could be a key, so a lower `valueBytesMax` is enforced here. Patterns and options need some space. */
@@ -352,8 +398,10 @@ function exec(client: RedisClient, { commands: queued, bytes, isAborted }: Multi
   let hasScript = false;
   let needsFinish = false;
   let usesCursors = false;
-  for (const args of queued) {
-    const command = lookUp(args, true) as Command | PortCommand;
+  for (const given of queued) {
+    const row = lookUp(given, true) as Command | PortCommand;
+    const args = isWritingScript(row) && client.isReadOnly ? asReadOnly(row, given) : given;
+    const command = args === given ? row : (lookUp(args, true) as Command);
     needsFinish ||= isPortCommand(command) || command.flags.has('selects') || command.flags.has('cursor');
     if (isPortCommand(command)) continue;
     isRead &&= !client.setup.service.redis.scripts.needsLog(command, args);

@@ -6,7 +6,7 @@ import { describeRedisStart, type CommandStatistics } from '../../service/kv-ser
 import { commandBytesMax, commandLimit, commandLimitName } from './command-limit.ts';
 import { DataRequest } from './data-request.ts';
 import { logIfDenied } from './denials.ts';
-import { isDelayed, plan, type Step } from './dispatch.ts';
+import { delayOf, plan, type Step } from './dispatch.ts';
 import { EagerStep } from './eager-step.ts';
 import type { Output } from './output.ts';
 import type { RedisClient, Result, ResultOrTask } from './redis-client.ts';
@@ -64,7 +64,7 @@ export class Pipeline {
   /** True if all complete commands have been parsed. */
   #needsInput = true;
   #hasEnded = false;
-  /** The next command, if it has been parsed and waits for `Replication.delay`. */
+  /** The next command, if it has been parsed and waits; see `delayOf`. */
   #delayed: readonly string[] | null = null;
   #awaitsDelay = false;
 
@@ -205,7 +205,6 @@ export class Pipeline {
     const steps = this.#steps;
     this.#dropAnswered();
     const known = steps.length;
-    const delay = client.setup.cluster.replication?.delay ?? null;
     this.#isGroupOpen = true;
     while (!this.#needsInput && steps.length < GROUP_STEPS_MAX && this.#stepsBytes < GROUP_BYTES_MAX) {
       if (client.isAuthorizing) break;
@@ -213,8 +212,9 @@ export class Pipeline {
       this.#delayed = null;
       this.#needsInput = command === null;
       if (command === null) break;
-      if (delay !== null && !(command instanceof RespFault) && isDelayed(client, command)) {
-        this.#delayed = command;
+      const delay = command instanceof RespFault ? null : delayOf(client, command);
+      if (delay !== null) {
+        this.#delayed = command as readonly string[];
         this.#runAfter(delay);
         break;
       }

@@ -126,6 +126,7 @@ export class RedisClient {
   transaction: MultiBlock | null = null;
   watched: Map<string, WatchedKey> | null = null;
   watchedBytes = 0;
+  #knowsLeader = false;
   /** The subscribed channels and patterns, including those that are not yet confirmed. */
   topics: Record<TopicKind, Set<string>> | null = null;
 
@@ -136,6 +137,20 @@ export class RedisClient {
     this.id = ++setup.service.redis.clients.accepted * SERVER_IDS + setup.cluster.own().id;
     this.sinceMs = this.activeMs = setup.clock.monotonicMs();
     this.isEarly = this.awaitsCluster;
+    this.#knowsLeader = this.#isAtLeader;
+  }
+
+  /** Whether the client cannot write. One that has connected or written to the leader keeps writing after a handover. */
+  get isReadOnly(): boolean {
+    const { replication } = this.setup.cluster;
+    if (this.#knowsLeader || replication === undefined) return false;
+    this.#knowsLeader = this.#isAtLeader;
+    return !this.#knowsLeader && replication.role.isReadOnly;
+  }
+
+  get #isAtLeader(): boolean {
+    const { cluster } = this.setup;
+    return cluster.replication?.awaitedPrimary === null && cluster.leader() === cluster.own().id;
   }
 
   get name(): string {

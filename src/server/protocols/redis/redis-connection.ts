@@ -122,6 +122,7 @@ export class RedisConnection implements ClientConnection, Connection, Driver {
 
   stop(): void {
     this.#state.transfer?.abort();
+    this.#setup.service.redis.clients.unpause();
     this.ended();
   }
 

@@ -1,4 +1,5 @@
 /** What the ports of `redis-server` need to know about `replicaof` and its relatives (docs/adr/0083-replicaof-joins-a-cluster.md). */
+import type { AclUser } from './acl/acl-user.ts';
 
 /** The option of REPLCONF with which one server contacts another. Its value and the reply are JSON. */
 export const CONTACT_OPTION = 'kvraft';
@@ -6,6 +7,11 @@ export const CONTACT_OPTION = 'kvraft';
 /** The errors for the commands of a server that does not have its data yet. */
 export const LOADING_FILES = 'LOADING kvraft is loading the dataset';
 export const LOADING_CLUSTER = 'LOADING kvraft is receiving the data of its cluster';
+
+interface Address {
+  readonly host: string;
+  readonly port: number;
+}
 
 /** The connection on which another server has logged in. */
 export interface Contact {
@@ -16,8 +22,11 @@ export interface Contact {
 
 /** What a server's configuration asks of the whole cluster. */
 export interface SettingsReport {
-  /** Whether it has no `replicaof`. */
+  /** Whether it has no `replicaof`, or REPLICAOF has removed that. */
   readonly isPrimary: boolean;
+  /** The member at its `replicaof` address. Since release 7, like `isLeader`. */
+  readonly follows?: number | null;
+  readonly isLeader?: boolean;
   /** A digest of each replicated setting, by the name that messages use. */
   readonly digests: Readonly<Record<string, string>>;
 }
@@ -42,10 +51,55 @@ export interface Settlement {
   readonly keys: { readonly own?: number | undefined; readonly other?: number | undefined };
 }
 
+/** The users and the command names in the configuration of one server. */
+export interface OwnRules {
+  readonly users: ReadonlyMap<string, AclUser>;
+  /** The new name of each command, or an empty one. */
+  readonly renamed: ReadonlyMap<string, string>;
+}
+
+/** The SHA-256 digest of a user's password. */
+export type UserDigest = readonly [user: string, digest: string];
+
+/** What Redis would make of a server: a primary or a replica (docs/adr/0089-roles.md). The methods reject with a `KvraftError`. */
+export interface Role {
+  readonly isPrimary: boolean;
+  /** Whether it refuses the writes of clients that have never known it as the leader. */
+  readonly isReadOnly: boolean;
+  /** From the start until there is a leader: the member that its configuration makes the master, if it has reached that one. */
+  readonly expectedMaster: number | null;
+  /** What CONFIG SET can change. */
+  readonly settings: { isReadOnly: boolean; user: string; password: string };
+  /** REPLICAOF with an address. If that `isKnown` as a member's, nothing needs to be asked there. */
+  follow(primary: Address, isKnown: boolean): Promise<void>;
+  /** REPLICAOF NO ONE. */
+  promote(isBySentinel: boolean): Promise<void>;
+  /** FAILOVER to a member. */
+  swapWith(server: number): Promise<void>;
+  /** The successor's part of that. */
+  succeed(): void;
+  /** Begins to turn the server into a single one with a copy of the data. A dry run only checks whether it can. */
+  detach(isDryRun: boolean): Promise<Detachment>;
+}
+
+export interface Detachment {
+  readonly clusterId: string;
+  readonly keys: number;
+  /** Whether the cluster has a leader, which can remove the server. */
+  readonly canLeave: boolean;
+}
+
 /** The getters can change at any time. */
 export interface Replication {
+  readonly role: Role;
+  /** Null if the cluster has the same. Otherwise they apply at this server's ports, in addition to the cluster's. */
+  readonly ownRules: OwnRules | null;
+  /** Those in this server's file and memory. */
+  readonly digests: readonly UserDigest[];
+  /** Those of all members that respond. Never rejects. */
+  collectDigests(): Promise<UserDigest[]>;
   /** The server of `replicaof`, until this one has joined its cluster. */
-  readonly awaitedPrimary: { readonly host: string; readonly port: number } | null;
+  readonly awaitedPrimary: Address | null;
   /** The error for every command that uses keys or channels, with its code, or an empty string. */
   readonly refusal: string;
   /** Until it resolves, those commands wait. Null afterwards. */

@@ -1,4 +1,4 @@
-import type { Clock } from '../../../base/clock.ts';
+import type { Clock, Timer } from '../../../base/clock.ts';
 import type { CacheOwner } from './tracker.ts';
 
 const DRAIN_CHECK_EVERY_MS = 5;
@@ -40,6 +40,14 @@ export interface ListedClient extends CacheOwner {
   unblock(withError: boolean): boolean;
 }
 
+/** The effect of CLIENT PAUSE. */
+export interface Pause {
+  readonly includesReads: boolean;
+  readonly endMs: number;
+  /** Also resolves when another pause has replaced this one. */
+  readonly ended: Promise<void>;
+}
+
 /** The connections to all Redis ports of one server. */
 export class RedisClients {
   readonly connected = new Set<ListedClient>();
@@ -47,7 +55,25 @@ export class RedisClients {
   accepted = 0;
   /** While this is true, new connections are closed. */
   isDraining = false;
+  pause: Pause | null = null;
+  #endPause: { readonly timer: Timer; readonly resolve: () => void } | null = null;
   #isCheckDue = false;
+
+  /** As in Redis, a second pause never shortens or relaxes the first. */
+  pauseFor(durationMs: number, includesReads: boolean, clock: Clock): void {
+    const nowMs = clock.monotonicMs();
+    const endMs = Math.max(nowMs + durationMs, this.pause?.endMs ?? 0);
+    const facts = { endMs, includesReads: includesReads || this.pause?.includesReads === true };
+    this.unpause();
+    const timer = clock.setTimer(endMs - nowMs, () => this.unpause());
+    this.pause = { ended: new Promise((resolve) => (this.#endPause = { timer, resolve })), ...facts };
+  }
+
+  unpause(): void {
+    this.#endPause?.timer.cancel();
+    this.#endPause?.resolve();
+    this.pause = this.#endPause = null;
+  }
 
   /** Stops all connections but one, and calls back once they are closed. Those that take longer than `waitMsMax` get no more replies. */
   drain(exceptId: number | undefined, clock: Clock, waitMsMax: number, done: () => void): void {

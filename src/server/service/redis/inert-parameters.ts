@@ -21,6 +21,13 @@ export class InertParameters {
       remembered.set(copyText(name), copyText(value));
   }
 
+  reportOnReplica(name: string): void {
+    this.#logger.warn(
+      {},
+      `ignoring CONFIG SET ${name} on a read-only replica, because the master's value applies to all servers`,
+    );
+  }
+
   /** For a parameter whose lack of effect a client can notice. `actual` is the value that applies anyway, if there is one. */
   report(name: string, value: string, actual: string | undefined): void {
     const setting = copyText(name.slice(0, TEXT_BYTES_MAX));

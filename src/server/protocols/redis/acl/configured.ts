@@ -16,6 +16,6 @@ export interface ConfiguredAcl {
   read(): ReadonlyMap<string, AclUser>;
   /** Replaces the file, unless the next start would not get these users from it. */
   write(users: ReadonlyMap<string, AclUser>): void;
-  /** Records that the stored users are those of the file. */
-  noteSynced(): void;
+  /** Records that the stored users are these, which the file has too. */
+  noteSynced(users: ReadonlyMap<string, AclUser>): void;
 }

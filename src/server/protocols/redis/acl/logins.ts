@@ -5,6 +5,7 @@ import { CHANNEL, channelKey, PATTERN, SHARD_CHANNEL } from '../../../../state/r
 import { FAILOVER_CHANNELS } from '../../../service/redis/subscriptions.ts';
 import type { RedisClient } from '../redis-client.ts';
 import type { ConfiguredAcl } from './configured.ts';
+import { admitsLogin } from './own-rules.ts';
 
 /** Whether the users of a `redis.conf` let its clients be the user `default` without logging in. */
 export function needsNoPassword(acl: ConfiguredAcl, { users }: AccessView): boolean {
@@ -17,7 +18,8 @@ export function needsNoPassword(acl: ConfiguredAcl, { users }: AccessView): bool
 export function isDefaultOpen({ setup, principal }: Pick<RedisClient, 'setup' | 'principal'>): boolean {
   const { acl } = setup.cluster;
   const { access, legacy } = setup.service.gate;
-  return acl === undefined ? legacy.admitsAnonymous(principal) : needsNoPassword(acl, access);
+  if (acl === undefined) return legacy.admitsAnonymous(principal);
+  return needsNoPassword(acl, access) && admitsLogin({ setup }, DEFAULT_USER, null);
 }
 
 /** Returns false if `default` is not open. */

@@ -7,6 +7,7 @@ import { decodeUtf8, encodeUtf8 } from '../../../../base/byte-strings.ts';
 import { oneAtATime } from '../../../../base/one-at-a-time.ts';
 import { invalid, KvraftError } from '../../../../common/errors.ts';
 import { limits } from '../../../../common/limits.ts';
+import { hashesOf } from '../../../../common/password-hash.ts';
 import type { AccessView } from '../../../../state/access/access.ts';
 import { commandDenial } from '../../../../state/access/permissions.ts';
 import { asAdministrator } from '../commands/as-administrator.ts';
@@ -97,14 +98,16 @@ class UserCommand {
 
   async load(acl: ConfiguredAcl): Promise<void> {
     await this.#catchUp();
-    const changes = await replacementsOf(this.#access, acl.read(), this.#newPasswordSets(), this.#promotion);
+    const users = acl.read();
+    const changes = await replacementsOf(this.#access, users, this.#newPasswordSets(), this.#promotion);
     await this.#catchUp();
     await this.#write(changes);
-    acl.noteSynced();
+    acl.noteSynced(users);
   }
 
   async save(acl: ConfiguredAcl): Promise<void> {
     await this.#catchUp();
+    await this.#findDigests(acl);
     const withDigests = (name: string): [string, AclUser] => {
       const user = this.#editable(name) as AclUser;
       const passwords = user.passwords.flatMap((hash) => acl.digests.get(hash) ?? []);
@@ -114,8 +117,25 @@ class UserCommand {
       );
     };
     const names = [...this.#access.users.keys()].filter((name) => isDeclared(this.#access, name));
-    acl.write(new Map(names.sort().map(withDigests)));
-    acl.noteSynced();
+    const users = new Map(names.sort().map(withDigests));
+    acl.write(users);
+    acl.noteSynced(users);
+  }
+
+  /** A password can have been set through another member. Hashing each candidate shows which stored password it is. */
+  async #findDigests({ digests }: ConfiguredAcl): Promise<void> {
+    const incomplete = [...this.#access.users].filter(
+      ([name, { password }]) =>
+        isDeclared(this.#access, name) && !hashesOf(password).every((hash) => digests.has(hash)),
+    );
+    if (incomplete.length === 0) return;
+    const candidates = (await this.#client.setup.cluster.replication?.collectDigests()) ?? [];
+    const sets = this.#newPasswordSets();
+    for (const [name] of incomplete) {
+      const own = candidates.flatMap(([user, digest]) => (user === name ? digest : []));
+      await sets.hashesFor(name, sets.saltOf(name), new Set(own));
+    }
+    await this.#catchUp();
   }
 
   /** Otherwise, a client could give an administrator a password, and then use the other protocols as that user. */

@@ -80,7 +80,8 @@ function killClients(client: RedisClient, args: readonly string[]): ResultOrTask
   const { candidates, filter } = selection;
   return (done) =>
     onClients(client, 'client|kill', 'list', candidates, (lines) => {
-      const isInReach = (id: number): boolean => !client.killsLocally || (id - client.id) % SERVER_IDS === 0;
+      const isLocal = client.killsLocally || client.isReadOnly;
+      const isInReach = (id: number): boolean => !isLocal || (id - client.id) % SERVER_IDS === 0;
       const ids = new Set(lines.filter(filter).map(idOf).filter(isInReach));
       // The caller's own connection closes only after the reply.
       const isOwn = ids.delete(client.id);

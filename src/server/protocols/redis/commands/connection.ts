@@ -10,6 +10,7 @@ import { DATABASES_MAX } from '../../../../api/redis/request.ts';
 import { databaseIndex } from '../../../../state/redis/arguments.ts';
 import type { ResultOrTask, Handler, Handlers, RedisClient } from '../redis-client.ts';
 import { isDefaultOpen, logInAsDefault } from '../acl/logins.ts';
+import { admitsLogin } from '../acl/own-rules.ts';
 import { staysOpen } from '../cluster-view.ts';
 import { logDenial } from '../denials.ts';
 import { admitsGuests } from '../sentinel/guests.ts';
@@ -60,6 +61,7 @@ function logIn(client: RedisClient, user: string | null, secret: string, succeed
     gate.access.users.get(name)?.password?.input === 'none'
   )
     return WRONG_PASSWORD;
+  if (!isToken && !admitsLogin(client, name, password)) return WRONG_PASSWORD;
   const before = principal.login;
   return (done) =>
     enter(client, isToken ? { token: password } : { user: name, password }, (refusal) => {

@@ -2,13 +2,14 @@
 import type { QuotaLimits } from '../../../../api/access-change.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { parseSetting, settingFault, SETTINGS, type SettingName } from '../../../../api/settings.ts';
-import { encodeUtf8 } from '../../../../base/byte-strings.ts';
+import { decodeUtf8, encodeUtf8 } from '../../../../base/byte-strings.ts';
 import { supports } from '../../../../common/releases.ts';
 import { normalizeEvents } from '../../../../state/redis/pubsub.ts';
 import type { ReadView, SlowLogSettings } from '../../../service/kv-service.ts';
 import type { Fields } from '../cluster-view.ts';
 import { replicasMinOf } from '../data-gate.ts';
 import type { RedisClient } from '../redis-client.ts';
+import type { Role } from '../replication.ts';
 import { REPLICA_PRIORITY } from '../sentinel/roles.ts';
 import { formatSaveRules, parseSaveRules, type Snapshots } from '../snapshots.ts';
 import { LATENCY_PERCENTILES } from './info.ts';
@@ -189,6 +190,14 @@ function clusterParameters(client: RedisClient): Parameters {
   };
 }
 
+const yesOrNo = (get: () => boolean, set: (isOn: boolean) => void): Parameter => ({
+  get: () => (get() ? 'yes' : 'no'),
+  set: (value, { local }) =>
+    /^(yes|no)$/i.test(value)
+      ? void local.push(() => set(/^yes$/i.test(value)))
+      : "argument must be 'yes' or 'no'",
+});
+
 const fileParameters = (snapshots: Snapshots): Parameters => ({
   save: {
     get: () => formatSaveRules(snapshots.rules),
@@ -197,14 +206,31 @@ const fileParameters = (snapshots: Snapshots): Parameters => ({
       return rules === null ? 'Invalid save parameters' : void local.push(() => (snapshots.rules = rules));
     },
   },
-  appendonly: {
-    get: () => (snapshots.isAppendOnly ? 'yes' : 'no'),
-    set: (value, { local }) =>
-      /^(yes|no)$/i.test(value)
-        ? void local.push(() => (snapshots.isAppendOnly = value.toLowerCase() === 'yes'))
-        : "argument must be 'yes' or 'no'",
-  },
+  appendonly: yesOrNo(
+    () => snapshots.isAppendOnly,
+    (isOn) => (snapshots.isAppendOnly = isOn),
+  ),
 });
+
+function roleParameters(client: RedisClient, { settings }: Role): Parameters {
+  const text = (name: 'user' | 'password'): Parameter => ({
+    get: () => encodeUtf8(settings[name]),
+    set: (value, { local }) => void local.push(() => (settings[name] = decodeUtf8(value))),
+  });
+  const readOnly = yesOrNo(
+    () => settings.isReadOnly,
+    (isOn) => (settings.isReadOnly = isOn),
+  );
+  return {
+    ...{
+      'replica-read-only': readOnly,
+      'slave-read-only': readOnly,
+      masteruser: text('user'),
+      primaryuser: text('user'),
+    },
+    ...(client.administers('config|get') && { masterauth: text('password'), primaryauth: text('password') }),
+  };
+}
 
 const setPassword: Setter = (value, changes) => void (changes.password = value);
 
@@ -243,6 +269,7 @@ export function parametersOf(client: RedisClient): Parameters {
     ),
     ...clusterParameters(client),
     ...aclParameters(client),
+    ...(cluster.replication !== undefined && roleParameters(client, cluster.replication.role)),
     ...(cluster.snapshots !== undefined && fileParameters(cluster.snapshots)),
   };
 }
@@ -251,5 +278,16 @@ export function parametersOf(client: RedisClient): Parameters {
 export function setterOf(client: RedisClient, known: Parameters, name: string): Setter | null {
   if (name === 'requirepass') return setPassword;
   const parameter = Object.hasOwn(known, name) ? known[name] : undefined;
-  return parameter?.set ?? (isInert(name) ? inert(client, name).set : null);
+  if (parameter === undefined) return isInert(name) ? inert(client, name).set : null;
+  return client.isReadOnly ? withoutClusterEffect(client, name, parameter.set) : parameter.set;
 }
+
+/** Operators send the same CONFIG SET to every server, so an error would stop them. But a replica's `maxmemory` must evict no key. */
+const withoutClusterEffect =
+  ({ setup }: RedisClient, name: string, set: Setter): Setter =>
+  (value, changes) => {
+    const trial = new Changes();
+    const fault = set(value, trial);
+    if (fault !== undefined || !trial.isReplicated) return fault ?? set(value, changes);
+    return void changes.local.push(() => setup.service.redis.inertParameters.reportOnReplica(name));
+  };

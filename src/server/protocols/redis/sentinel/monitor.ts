@@ -27,7 +27,7 @@ export interface PeerHealth {
 /** The id of a primary that this server has yet to join. */
 const AWAITED = -1;
 
-/** The leader if it has a known Redis port, and otherwise this server. With `replicaof`, only a leader names itself. */
+/** The leader if it has a known Redis port, and otherwise this server. With `replicaof`, only a leader or a starting primary names itself. */
 export function masterOf(cluster: RedisCluster): RedisServer {
   const awaited = cluster.replication?.awaitedPrimary ?? null;
   if (awaited !== null) return { id: AWAITED, data: { ...awaited, isAnnounced: true }, sentinel: null };
@@ -35,6 +35,7 @@ export function masterOf(cluster: RedisCluster): RedisServer {
   const withId = (wanted: number | null): RedisServer | undefined => servers.find(({ id }) => id === wanted);
   return (
     withId(cluster.leader()) ??
+    withId(cluster.replication?.role.expectedMaster ?? null) ??
     withId(formedSet(cluster)?.formerLeader() ?? null) ??
     (withId(cluster.own().id) as RedisServer)
   );

@@ -38,7 +38,8 @@ export function priorityOf(cluster: RedisCluster, server: number): number {
 }
 
 const isLinked = (cluster: RedisCluster): boolean =>
-  cluster.leader() !== null && cluster.replication?.awaitedPrimary == null;
+  (cluster.leader() ?? cluster.replication?.role.expectedMaster) != null &&
+  cluster.replication?.awaitedPrimary == null;
 
 const seconds = (ms: number): number => Math.floor(ms / 1_000);
 
@@ -121,6 +122,8 @@ export function replicationInfo(client: RedisClient): Fields {
   );
   return {
     ...roleInfo(client),
+    ...(cluster.leader() === null &&
+      cluster.replication?.role.expectedMaster != null && { kvraft_awaits_quorum: 1 }),
     connected_slaves: replicas.length,
     ...(replicasMinOf(cluster) > 0 && { min_slaves_good_slaves: cluster.replicaSet?.goodReplicas() ?? 0 }),
     ...Object.fromEntries(replicas),
@@ -141,7 +144,9 @@ function roleInfo(client: RedisClient): Fields {
   return {
     ...{ role: 'slave', master_host: host, master_port: port, ...linkInfo(cluster) },
     ...{ slave_read_repl_offset: appliedIndex, slave_repl_offset: appliedIndex },
-    ...{ slave_priority: priorityOf(cluster, cluster.own().id), slave_read_only: 0, replica_announced: 1 },
+    slave_priority: priorityOf(cluster, cluster.own().id),
+    slave_read_only: Number(cluster.replication?.role.isReadOnly === true),
+    replica_announced: 1,
   };
 }
 
