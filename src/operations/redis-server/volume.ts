@@ -61,6 +61,7 @@ export interface SyncRecord {
 const MEMBER_FILE = 'replicas.json';
 const LONE_SERVER: MemberRecord = { stage: 'alone', serverId: ALONE, replaces: [] };
 
+export const REPLACED = 'replaced';
 const STAGING = 'write-back';
 
 type Mark = 'loading' | 'replacing' | 'not-ready' | 'unchanged' | 'nosave' | 'plain-acl';
@@ -282,7 +283,7 @@ export class Volume implements MemberVolume {
 
   /** Creates a directory for replaced data. */
   newArchive(): string {
-    const parent = join(this.volume, 'replaced');
+    const parent = join(this.volume, REPLACED);
     const time = compactTime(new Date(this.machine.clock.wallMs()));
     let number = 1;
     while (this.#vfs.exists(join(parent, `${time}-${number}`))) number++;

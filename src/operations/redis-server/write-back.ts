@@ -1,6 +1,7 @@
 /** `--write-back`: replaces Redis's files with the keys that kvraft has, whether or not its server is running. */
-import { existsSync, readFileSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { counted } from '../../base/counted.ts';
 import { defined } from '../../base/defined.ts';
 import { orNull } from '../../base/or-null.ts';
 import { parseAddress, type ServerAddress } from '../../client/address.ts';
@@ -12,11 +13,13 @@ import type { Tls } from '../../common/tls/tls.ts';
 import { addressText } from '../../replication/net/tcp-sockets.ts';
 import { serverOf } from '../../replication/raft/types.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
+import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { serverAddress } from '../../server/config/addresses.ts';
-import { readConfig } from '../../server/config/config.ts';
+import { parseConfig, readConfig } from '../../server/config/config.ts';
+import { plainServers } from '../../server/config/plain-config.ts';
 import type { SavedFiles, WriteBackRequest } from '../../server/protocols/redis/snapshots.ts';
 import { applyWholeLog, describeStopped, withStoppedMember } from '../../server/recovery/stopped-member.ts';
-import { dataSetup } from '../../server/runtime/data-setup.ts';
+import { dataSetup, type DataOwner } from '../../server/runtime/data-setup.ts';
 import type { ServerIncarnation } from '../../server/runtime/setup.ts';
 import { openClusterKeys } from '../../server/security/cluster-secret.ts';
 import { StateDump } from '../../state/backup/dump.ts';
@@ -25,16 +28,16 @@ import { PeerPort, serverPort } from '../admin/peer-port.ts';
 import { REDIS_VOLUME } from '../config/layout.ts';
 import { launch } from '../serve/launch.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
-import { SAVE_POLICIES } from './dump-writer.ts';
+import { SAVE_POLICIES, writeDump } from './dump-writer.ts';
 import { redisSource } from './own-server.ts';
-import { saveFiles } from './save-files.ts';
+import { saveFiles, type SaveJob } from './save-files.ts';
 import { OWN_TIMEOUT_MS } from './server-run.ts';
 import type { FileNames } from './settings.ts';
 import { isGuarded, OUTDATED, removeGuard } from './start-guard.ts';
 import { redisRunningIn } from './surroundings.ts';
 import { invalid } from './syntax.ts';
 import type { Translation } from './translate.ts';
-import { Volume } from './volume.ts';
+import { REPLACED, Volume } from './volume.ts';
 
 /** For the save of another member, which takes as long as its data needs. */
 const MEMBER_TIMEOUT_MS = 3_600_000;
@@ -128,23 +131,21 @@ async function saveOffline(
   }
 }
 
+type StoppedJob = Pick<SaveJob, 'host' | 'policy' | 'openDump'>;
+
 /**
  * A member cannot start without the others. Like `kvraft recover`, this applies its whole log, because a leader acknowledges a write
  * before its followers learn that it is committed. It does so in memory, so the server can still return to its cluster.
  */
-async function saveStoppedMember(
-  volume: Volume,
-  request: WriteBackRequest & { readonly names: FileNames },
-  { incarnation }: Surroundings,
-): Promise<SavedFiles> {
-  const { serverId } = volume.member;
-  const setup = dataSetup({ ...(await incarnation()), config: readConfig(volume.singleFile), serverId });
-  return withStoppedMember(setup, 'raft', async (server) => {
+function withStoppedData<Result>(
+  owner: DataOwner,
+  use: (job: StoppedJob, log: ReturnType<typeof describeStopped>) => Promise<Result>,
+): Promise<Result> {
+  return withStoppedMember(dataSetup(owner), 'raft', async (server) => {
     const { store } = server;
-    const { lastIndex, lastTerm, conf } = describeStopped(server);
+    const log = describeStopped(server);
     await applyWholeLog(server);
-    const { summary, warnings } = await saveFiles(volume, {
-      ...request,
+    const job: StoppedJob = {
       policy: SAVE_POLICIES.offline,
       host: {
         disk: () => ({ freeBytes: store.files.freeBytes?.() ?? Infinity, reserveBytes: 0, stateBytes: 0 }),
@@ -154,7 +155,44 @@ async function saveStoppedMember(
         const state = store.holdAppliedState();
         return new StateDump(state, state.position.stampMs, Date.now(), format, new MemoryAccount());
       },
-    });
+    };
+    return use(job, log);
+  });
+}
+
+/** Writes a snapshot beside data that a server has moved aside. Returns null if the directory has no such data. */
+async function saveReplaced(
+  { directory, files, rdb }: Translation,
+  { incarnation }: Surroundings,
+): Promise<string | null> {
+  const [name] = readdirSync(directory).filter((each) => /^server-\d+$/.test(each));
+  if (name === undefined || basename(dirname(directory)) !== REPLACED) return null;
+  becomeOwnerOf(directory);
+  const serverId = Number(name.slice(name.indexOf('-') + 1));
+  const servers = plainServers(['localhost']).map((server) => ({ ...server, Id: serverId }));
+  const config = parseConfig(JSON.stringify({ path: directory, servers }), 'the replaced data');
+  const path = join(directory, files.snapshot);
+  if (existsSync(path))
+    throw invalid(`${path} exists already: use it, or choose another name with --dbfilename`);
+  const partial = `${path}.partial`;
+  return withStoppedData({ ...(await incarnation()), config, serverId }, async (job) => {
+    const dump = await job.openDump(rdb);
+    rmSync(partial, { force: true });
+    await writeDump(dump, [partial], 0, job).finally(() => dump.close());
+    nodeVfs.rename(partial, path);
+    return `wrote ${counted(dump.totals.keys, 'key')} to ${path}`;
+  });
+}
+
+async function saveStoppedMember(
+  volume: Volume,
+  request: WriteBackRequest & { readonly names: FileNames },
+  { incarnation }: Surroundings,
+): Promise<SavedFiles> {
+  const { serverId } = volume.member;
+  const owner = { ...(await incarnation()), config: readConfig(volume.singleFile), serverId };
+  return withStoppedData(owner, async (job, { lastIndex, lastTerm, conf }) => {
+    const { summary, warnings } = await saveFiles(volume, { ...request, ...job });
     // The cluster can still replace the last entries with others of the same versions.
     volume.updateRecord({ version: null });
     volume.mark('unchanged');
@@ -198,6 +236,8 @@ async function allowOutdated({ directory, files }: Translation): Promise<string>
 /** Returns a description of the result. */
 export async function writeBack(translation: Translation, surroundings: Surroundings): Promise<string> {
   if (translation.choices.includes(OUTDATED)) return allowOutdated(translation);
+  const replaced = await saveReplaced(translation, surroundings);
+  if (replaced !== null) return replaced;
   const volume = new Volume(translation.directory);
   if (!volume.isLoaded || volume.member.stage === 'joining')
     throw invalid(
