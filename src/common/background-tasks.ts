@@ -33,6 +33,8 @@ const TRANSFER: Policy = { ...INCIDENT, level: 'warn', countMin: 3 };
 const FIX_DIRECTORY =
   'check the free space and the permissions of its data directory, and its disk for I/O errors';
 const FIX_THREADS = 'raise its limits on threads (`ulimit -u`, `TasksMax=`), memory and open files';
+const FOLLOW_MESSAGE =
+  'run the command that the message names, in the container or directory of that server (docs/redis-replicas.md#whose-data-counts)';
 const STAYS = 'this message stays for ten minutes';
 
 /** The summary completes a sentence that starts with the member's name. */
@@ -105,12 +107,13 @@ export const TASKS = {
     'cannot save the list of members and administrators',
     'check the free space and the permissions of the directories with its configuration and its data',
   ],
-  conflict: [
-    LASTING_ERROR,
-    'cannot determine whose data counts',
-    'run the command that the message names, in the container or directory of that server (docs/redis-replicas.md#whose-data-counts)',
+  refusing: [LASTING_ERROR, 'serves no data', FOLLOW_MESSAGE],
+  conflict: [LASTING_ERROR, 'cannot determine whose data counts', FOLLOW_MESSAGE],
+  replicaof: [
+    LASTING,
+    'cannot form or join its cluster',
+    'do what the message says; it keeps trying meanwhile',
   ],
-  replicaof: [LASTING, 'cannot form or join its cluster', 'remove the cause; it tries again by itself'],
   'replica-wait': [
     LASTING,
     'serves no data until its replicas connect',

@@ -183,7 +183,7 @@ function formatStatus(rows: readonly StatusRow[], hosts: Hosts): string {
             row.id,
             roleOf(row, places),
             row.term,
-            row.leaderId,
+            row.leaderId ?? 'none',
             row.commitIndex,
             row.lastApplied,
             row.keys,

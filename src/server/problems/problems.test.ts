@@ -410,6 +410,17 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       ),
       /^warning \[0\] server 0 cannot determine whose data counts[^\n]*$/,
     ],
+    [cluster(failing('refusing'), {}, {}), /^warning \[0\] server 0 serves no data/],
+    [cluster(failing('refusing'), failing('refusing'), failing('refusing')), /^critical .*serves no data/],
+    // Server 7 has returned empty under another id, so only the second failure counts.
+    [
+      cluster(
+        { places: [{ id: 0, at: null, voting: { replicasMin: 0 } }] },
+        failing('peer-handshake', 7),
+        failing('audit-log'),
+      ),
+      /^warning \[2\] server 2 has a failing audit log[^\n]*$/,
+    ],
     [cluster(failing('from-a-later-version')), /has a failing task, from-a-later-version: EIO/],
     [primaryBackup([{}, {}], failing('tls-files')), /monitor 0 cannot reload its TLS files/],
   ],

@@ -114,7 +114,7 @@ export const isEarlierCopy = (
   server: ReplicationFields & { readonly failures?: readonly Failure[] | undefined },
   servers: readonly MemberRow<ReplicationFields>[],
 ): boolean =>
-  server.failures?.some(({ task }) => task === 'conflict') === true &&
+  server.failures?.some(({ task }) => task === 'conflict' || task === 'refusing') === true &&
   server.voters.length === 1 &&
   servers.some((row) => row.up && row.clusterId === server.clusterId && row.voters.length > 1);
 

@@ -123,7 +123,7 @@ function differenceOf({ history }: Position, loaded: Position): string {
     return `${what}, and no replication offset shows that they only lag behind`;
   return history.id === loaded.history.id
     ? `${what}, and their replication offset is ${counted(history.offset - loaded.history.offset, 'byte')} ahead`
-    : `${what}, and another replication id, as after a failover`;
+    : `${what}, and another replication id, as after a failover or a restart of Redis`;
 }
 
 /** Reads the keys as a load at `startMs` does. */

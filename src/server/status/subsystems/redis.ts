@@ -7,6 +7,7 @@ import { ageText } from '../../../base/age-text.ts';
 import { MS_PER_S } from '../../metrics/prometheus-text.ts';
 import { listed, perCluster } from '../facts.ts';
 import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
+import { LOADING, type AccessFields } from './access.ts';
 
 export interface RedisFields {
   /** The Redis databases that a live import keeps read-only. Absent before version 0.4.0. */
@@ -128,8 +129,9 @@ export const problems = {
     rank: 510,
     meaning:
       'A live import from Redis keeps databases read-only. A warning if its command is blocked, has failed or has died.',
-    find: perCluster(({ importedDatabases = [], importer }) => {
-      if (importedDatabases.length === 0) return null;
+    find: perCluster(({ importedDatabases = [], importer, closed }) => {
+      // The first load of `redis-server` marks its databases in the same way.
+      if (importedDatabases.length === 0 || closed === LOADING) return null;
       const { text, ...finding } = importerFinding(importer);
       return {
         ...finding,
@@ -137,4 +139,4 @@ export const problems = {
       };
     }),
   },
-} satisfies Problems<RedisFields>;
+} satisfies Problems<RedisFields & AccessFields>;

@@ -163,7 +163,7 @@ function replacementOf(server: number, { newest, running, command }: Facts<Statu
 const LAG_STEP =
   'stop no other server until it has caught up; if the lag grows, check its disk, and the bandwidth and MTU of its network';
 
-const JOINING_TASKS: ReadonlySet<string> = new Set<Task>(['replicaof', 'conflict']);
+const JOINING_TASKS: ReadonlySet<string> = new Set<Task>(['replicaof', 'conflict', 'refusing']);
 
 const WAITS_FOR_DATA = /^for the leader to send/;
 

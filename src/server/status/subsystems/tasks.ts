@@ -1,10 +1,12 @@
 /** The failures that listeners and background tasks report to `common/failure-log.ts`. */
 import { TASKS, type Task } from '../../../common/background-tasks.ts';
 import type { Failure } from '../../../common/failure-log.ts';
+import { isSameEndpoints } from '../../../replication/net/server-address.ts';
 import { monitorNode } from '../../config/monitors.ts';
 import { membersOf, type Facts } from '../facts.ts';
-import { isEarlierCopy, type ReplicationFields } from '../member-status.ts';
+import { assignsVotes, isEarlierCopy, type ReplicationFields } from '../member-status.ts';
 import { only, type Fields, type Problems } from '../subsystem.ts';
+import type { ConfigurationFields } from './configuration.ts';
 import { hasLostData, type IntegrityFields } from './integrity.ts';
 import type { ProcessFields } from './process.ts';
 
@@ -21,7 +23,7 @@ export const fields: Fields<TaskFields> = {
   failures: { read: ({ logger }) => logger.current, othersSee: withoutCauses },
 };
 
-type Status = ReplicationFields & TaskFields & IntegrityFields & ProcessFields;
+type Status = ReplicationFields & ConfigurationFields & TaskFields & IntegrityFields & ProcessFields;
 
 const ORDER = Object.keys(TASKS);
 
@@ -38,6 +40,20 @@ const areStrangers = (ends: readonly Status[], facts: Facts<Status>): boolean =>
   ends.some((server) => hasLostData(server, facts) || server.waiting.startsWith('to be stopped')) ||
   new Set(ends.flatMap(({ clusterId }) => clusterId || [])).size > 1;
 
+/** Whether a server has returned empty, and has joined under another id. The leader removes the former one by itself. */
+function isReplaced(peer: number | undefined, { leader }: Facts<Status>): boolean {
+  if (peer === undefined || !assignsVotes(leader)) return false;
+  const entries = leader?.places ?? [];
+  const at = entries.find(({ id }) => id === peer)?.at;
+  return (
+    at == null || entries.some((each) => each.id > peer && each.at !== null && isSameEndpoints(each.at, at))
+  );
+}
+
+/** Whether no running server answers data commands, although the cluster can have a leader. */
+const isOutage = ({ running }: Facts<Status>): boolean =>
+  running.every(({ failures = [] }) => failures.some(({ task }) => task === 'refusing'));
+
 /** Whether another problem names the cause, with a better next step. `own` is the member that has the failure. */
 function isExplained({ task, peer }: Failure, own: TaskFields, facts: Facts<Status>): boolean {
   const ends = facts.running.filter((server) => server === own || server.id === peer);
@@ -52,7 +68,7 @@ function isExplained({ task, peer }: Failure, own: TaskFields, facts: Facts<Stat
     case 'snapshot-receive':
       return ends.some(({ integrity }) => integrity?.lacksSpaceToCatchUp === true);
     case 'peer-handshake':
-      return areStrangers(ends, facts);
+      return areStrangers(ends, facts) || isReplaced(peer, facts);
     case 'peer-connection': {
       if (other?.up !== true || other.uptimeMs < RECONNECT_MS || areStrangers(ends, facts)) return true;
       if (own.failures?.some((each) => each.task === 'peer-handshake' && each.peer === peer) === true)
@@ -73,7 +89,8 @@ export const problems = {
   'task-failing': {
     severity: 'warning',
     rank: 150,
-    meaning: 'A listener or [background task](#failing-tasks) of a server or monitor is failing.',
+    meaning:
+      'A listener or [background task](#failing-tasks) of a server or monitor is failing. Critical if no server serves data.',
     find: (facts) =>
       membersOf(facts)
         .flatMap(({ name, servers, row }) =>
@@ -84,7 +101,8 @@ export const problems = {
         .toSorted((a, b) => ORDER.indexOf(a.failure.task) - ORDER.indexOf(b.failure.task))
         .map(({ name, servers, failure: { task, cause } }) => {
           const [, summary, nextStep] = ORDER.includes(task) ? TASKS[task as Task] : unknownTask(task);
-          return { servers, summary: `${name} ${summary}${cause && `: ${cause}`}`, nextStep };
+          const severity = task === 'refusing' && isOutage(facts) ? 'critical' : 'warning';
+          return { servers, severity, summary: `${name} ${summary}${cause && `: ${cause}`}`, nextStep };
         }),
   },
 } satisfies Problems<Status>;
