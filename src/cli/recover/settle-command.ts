@@ -46,10 +46,10 @@ export function registerSettle(program: Command): void {
       const [own, other] = config.servers;
       if (own === undefined || other !== undefined)
         throw invalid('run this command in the directory or the container of a redis-server');
-      const port = serverPort(own, await openClusterKeys(config));
+      const keys = await openClusterKeys(config);
       const confirmed = async (): Promise<void> => (options.yes ? undefined : confirm('settle', 'choice'));
       await runChange(options, (change) =>
-        settle(port, { ...change, keep: options.keep, confirm: confirmed }),
+        settle(serverPort(own, keys), { ...change, keys, keep: options.keep, confirm: confirmed }),
       );
     });
 }

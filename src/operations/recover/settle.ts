@@ -2,8 +2,10 @@
 import { counted } from '../../base/counted.ts';
 import { poll } from '../../base/retry.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { addressText, type ClusterKeys } from '../../replication/net/tcp-sockets.ts';
+import { serverAddress } from '../../server/config/addresses.ts';
 import type { Settlement, SettleRequest } from '../../server/protocols/redis/replication.ts';
-import type { PeerPort } from '../admin/peer-port.ts';
+import { PeerPort } from '../admin/peer-port.ts';
 import type { Change } from '../change.ts';
 import { refused } from '../refused.ts';
 
@@ -13,6 +15,7 @@ const RESTARTING = { delayMs: 100, timeoutMs: 30_000 } as const;
 
 export interface Settling extends Change {
   readonly keep: 'cluster' | 'files' | undefined;
+  readonly keys: ClusterKeys;
   /** Throws unless the operator agrees. */
   readonly confirm: () => Promise<void>;
 }
@@ -23,8 +26,11 @@ async function ask(port: PeerPort, request: SettleRequest): Promise<Settlement> 
   throw refused(refusal || 'the server is starting, or runs a version before 0.7.0');
 }
 
-const comparison = ({ own = 0, other }: Settlement['keys']): string =>
-  `This server has ${counted(own, 'key')}${other === undefined ? ': compare that with the other one' : `, and the other one has ${counted(other, 'key')}`}. If this server's data counts, do not continue.`;
+const ownKeys = ({ own, hasPendingEntries }: Settlement['keys']): string =>
+  `${counted(own ?? 0, 'key')}${hasPendingEntries ? ' and log entries that can have more' : ''}`;
+
+const comparison = (keys: Settlement['keys']): string =>
+  `This server has ${ownKeys(keys)}${keys.other === null ? ': compare that with the other one' : `, and the other one has ${counted(keys.other, 'key')}`}. If this server's data counts, do not continue.`;
 
 function consequences(
   { gives, changedFiles, canLoadFiles, keys }: Settlement,
@@ -34,7 +40,7 @@ function consequences(
   if (keep === 'files')
     return [
       `The server loads ${files}, which replaces the data of the whole cluster.`,
-      `The cluster has ${counted(keys.own ?? 0, 'key')}. Every server moves that data to kvraft/replaced, with all writes that the others accept until this command ends.`,
+      `The cluster has ${ownKeys(keys)}. Every running server moves that data to kvraft/replaced, with all writes that the others accept until this command ends.`,
     ];
   if (gives === 'invitation')
     return [
@@ -65,30 +71,64 @@ const standingAt = (port: PeerPort) => port.ask('standing', {}).catch(() => null
 
 type Standing = Awaited<ReturnType<typeof standingAt>>;
 
-const sizeOf = (standing: Standing): number =>
-  (standing?.voters?.length ?? 0) + (standing?.learners?.length ?? 0);
-
-/** The other members serve the earlier data until the load is complete, and they have found that out. */
-async function awaitLoad(port: PeerPort, before: Standing, reporter: Settling['reporter']): Promise<void> {
+/** Resolves with the standing of the server when it has loaded the files. */
+async function awaitLoad(
+  port: PeerPort,
+  before: Standing,
+  reporter: Settling['reporter'],
+): Promise<Standing> {
   reporter.info('Waiting for the load.');
   // The server has another cluster from its restart on, unless it has returned to its earlier data.
   const loading = async (): Promise<Standing | false> => {
     const now = await standingAt(port);
     return now !== null && now.clusterId !== before?.clusterId && now;
   };
-  const isLoaded = async (): Promise<boolean> => {
+  const loaded = async (): Promise<Standing | false> => {
     const now = await poll(loading, RESTARTING);
-    if (now != null) return now.clusterId !== '' && now.closed === '';
+    if (now != null) return now.clusterId !== '' && now.closed === '' && now;
     const message =
       'the load has not completed: read the log of the server, start it, and repeat the command';
     throw new KvraftError('ABORTED', message, { outcome: 'unknown' });
   };
-  await poll(isLoaded, { delayMs: RESTARTING.delayMs });
-  const count = sizeOf(before);
-  const haveJoined = async (): Promise<boolean> => sizeOf(await standingAt(port)) >= count;
+  return (await poll(loaded, { delayMs: RESTARTING.delayMs })) ?? null;
+}
+
+/** The other members keep the earlier data unless this command reaches them, because they can acknowledge writes until then. */
+async function replaceOthers(
+  port: PeerPort,
+  before: Standing,
+  after: Standing,
+  { reporter, keys }: Settling,
+): Promise<void> {
+  const entries = (before?.places ?? []).flatMap(({ id, at }) =>
+    at === null ? [] : { id, host: at.host, port: at.logPort },
+  );
+  const own = entries.find(({ id }) => id === port.id);
+  if (own === undefined) return;
+  const successor = {
+    replaces: before?.clusterId ?? '',
+    clusterId: after?.clusterId ?? '',
+    serverId: own.id,
+    host: own.host,
+    port: own.port,
+  };
+  let left = entries
+    .filter((each) => each !== own)
+    .map((each) => new PeerPort(each.id, serverAddress({ hostname: each.host, logPort: each.port }, keys)));
+  const isReplaced = async (other: PeerPort): Promise<boolean> => {
+    const { clusterId } = (await standingAt(other)) ?? {};
+    if (clusterId === successor.replaces) await other.ask('settle', { successor }).catch(() => null);
+    return clusterId === successor.clusterId;
+  };
+  const haveJoined = async (): Promise<boolean> => {
+    const results = await Promise.all(left.map(isReplaced));
+    left = left.filter((_, at) => !results[at]);
+    return left.length === 0;
+  };
   if ((await poll(haveJoined, RESTARTING)) === undefined)
     reporter.warn(
-      'not all servers have joined yet: until they reach this one, they can still serve the earlier data',
+      `${left.map(({ address }) => addressText(address)).join(' and ')} did not join. A server that was down keeps the earlier data, and can serve it ` +
+        'until it reaches this one: start it with a replicaof that leads here, and run kvraft settle in its container or directory',
     );
 }
 
@@ -109,7 +149,7 @@ export async function settle(port: PeerPort, settling: Settling): Promise<{ read
   const before = await port.ask('standing', {});
   if (before === null) throw refused('the server is restarting: repeat the command');
   await ask(port, { conflict: found.conflict, loadsFiles: keep === 'files' });
-  if (keep === 'files') await awaitLoad(port, before, reporter);
+  if (keep === 'files') await replaceOthers(port, before, await awaitLoad(port, before, reporter), settling);
   reporter.info('The conflict is settled. kvraft status shows when the server has the data of its cluster.');
   return { isSettled: true };
 }

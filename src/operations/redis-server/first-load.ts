@@ -7,7 +7,7 @@ import type { Logger } from '../../base/logger.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { lacksSpace } from '../../replication/store/backend.ts';
-import { recordDiscard } from '../../server/members/replicaof/member-record.ts';
+import { recordReplacement } from '../../server/members/replicaof/member-record.ts';
 import type { RunningServer } from '../../server/runtime/setup.ts';
 import { OPERATOR } from '../config/layout.ts';
 import { spaceAdvice } from './load-space.ts';
@@ -190,6 +190,6 @@ export async function recordLoad(
   const rdbVersion = await reader.rdbVersionOf(volume.directory, files, volume.record.rdbVersion);
   const loaded = await reader.positionOf(file, volume.directory, names, digest);
   volume.recordSync({ files, names, version, rdbVersion, isWriteBack: false, loaded });
-  recordDiscard(volume);
+  recordReplacement(volume);
   volume.unmark('loading');
 }

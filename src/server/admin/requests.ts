@@ -117,6 +117,14 @@ const actionOf = ({ kind, server }: MemberChange): AuditedAction => ({
 const peer = <Request, Response, Host = Member>(row: PeerRow<Host, Request, Response>) => row;
 const client = <Request, Response>(row: ClientRow<AdminHost, Request, Response>) => row;
 
+const successorShape = fields({
+  replaces: text,
+  clusterId: text,
+  serverId,
+  host: text,
+  port: whole(1, 65_535),
+});
+
 const writeBackShape: Shape<WriteBackRequest> = fields({
   isAppendOnly: flag,
   choices: list(text, CHOICES_MAX),
@@ -233,8 +241,12 @@ export const adminRequests = {
   standing: peer({ needs: 'secret', shape: none, handle: ({ standing }: AdminHost) => standing() }),
   settle: peer<SettleRequest, Refusal & { readonly settlement?: Settlement }, AdminHost>({
     needs: 'secret',
-    shape: fields({ conflict: optional(text), loadsFiles: optional(flag) }),
-    audit: ({ conflict }, { refusal }) =>
+    shape: fields({
+      conflict: optional(text),
+      loadsFiles: optional(flag),
+      successor: optional(successorShape),
+    }),
+    audit: ({ successor, conflict = successor?.replaces }, { refusal }) =>
       conflict === undefined ? null : { action: 'settle', target: conflict, allowed: refusal === '' },
     handle: async ({ replication }, request) =>
       replication()

@@ -117,7 +117,7 @@ const ROWS: Record<string, Row[]> = {
     ['gets no timeline', {}, [successor()], 'refuse superseded'],
     ['still has a leader', { hasLeader: true }, [successor()], 'refuse superseded'],
     ['no longer hears the successor', { doubt: 'superseded' }, [], 'refuse superseded'],
-    ['was discarded by a command', {}, [successor({ discards: ['own'] })], 'rebuild superseded, keeping'],
+    ['was discarded by a command', {}, [successor({ isChosen: true })], 'rebuild superseded, keeping'],
     ['is a cache', CACHE, [successor(CACHE)], 'rebuild cache, keeping'],
     ['is no cache, unlike the successor', {}, [successor(CACHE)], 'refuse superseded'],
   ],

@@ -30,8 +30,6 @@ export interface Standing {
   readonly at?: ServerEndpoints | undefined;
   /** Whether its configuration says that the data need not survive. */
   readonly isCache?: boolean | undefined;
-  /** Those of `replaces` whose data an operator's command has discarded. */
-  readonly discards?: readonly string[] | undefined;
   /** The number of its keys. It is shown to an operator, and proves nothing. */
   readonly keys?: number | undefined;
   /** While it is waiting: the cluster that it is trying to join. */
@@ -60,6 +58,8 @@ export interface Answer extends Standing {
   readonly expected?: number | undefined;
   /** True if that server has contacted this one. */
   readonly isCaller?: boolean;
+  /** True if an operator's command has told this server to give up its data for that one's. */
+  readonly isChosen?: boolean;
   /** Present if the answer is from the peer port. */
   readonly roster?: Roster;
 }

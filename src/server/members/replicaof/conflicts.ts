@@ -2,7 +2,7 @@
 import { addressText } from '../../../replication/net/tcp-sockets.ts';
 import type { Settlement } from '../../protocols/redis/replication.ts';
 import type { Decision } from '../joiner/decide.ts';
-import type { Local } from '../joiner/standing.ts';
+import type { Answer, Local } from '../joiner/standing.ts';
 
 export type Described = Pick<Settlement, 'cause' | 'remedy' | 'gives'>;
 
@@ -59,12 +59,13 @@ export function describeConflict(decision: Decision, own: Local, files: string):
   if (decision.step === 'stay') {
     const cause = `${other} belongs to another cluster`;
     if (rival?.isSource === true) return eitherWay(cause);
+    const expecting = `${cause}, but expects this server to be a member of it`;
+    // With other members, this server would leave a cluster that keeps serving.
+    const { remedy, gives } = own.members.length === 1 ? eitherWay(cause) : settledThere(cause);
     return {
-      cause: `${cause}, but expects this server to be a member of it`,
-      remedy:
-        'correct its replicaof, or run kvraft settle in the container or directory of the server whose data does not count',
-      // With other members, this server would leave a cluster that keeps serving.
-      gives: own.members.length === 1 ? 'data' : null,
+      cause: expecting,
+      remedy: `if its replicaof is wrong, correct that; otherwise ${remedy}`,
+      gives,
     };
   }
   switch (decision.conflict) {
@@ -104,5 +105,11 @@ export function describeConflict(decision: Decision, own: Local, files: string):
 }
 
 /** For an empty server without `replicaof`, which cannot join the cluster that has invited it. */
-export const describeInvitation = (obstacle: string): Described =>
-  settledBy('invitation', obstacle, 'give that cluster up instead');
+export const describeInvitation = (obstacle: string, inviter: Answer | undefined): Described =>
+  inviter !== undefined
+    ? {
+        cause: obstacle,
+        remedy: `the server at ${addressText(inviter.address)} has the data, so run kvraft status in its container or directory`,
+        gives: null,
+      }
+    : settledBy('invitation', obstacle, 'give that cluster up instead');

@@ -97,14 +97,13 @@ export class LocalMember {
 
   get local(): Local {
     const { server, config } = this.parts;
-    const { stage, replaces, discards = [], invitation } = this.record;
+    const { stage, replaces, invitation } = this.record;
     const local = server.local();
     const isWaiting = stage === 'waiting' || stage === 'leaving';
     const isEarlier = (id: string): boolean => !isWaiting && id !== local.clusterId;
     return {
       stage: isWaiting ? 'waiting' : stage,
       replaces: [...new Set([...replaces, ...local.replaces])].filter(isEarlier),
-      discards: discards.filter(isEarlier),
       invitedTo: isWaiting ? invitation?.clusterId : undefined,
       isCache: config.isCache,
       ...withoutStanding(local),
@@ -117,7 +116,6 @@ export class LocalMember {
       serverId,
       clusterId,
       replaces,
-      discards,
       isUnused,
       hasLeader,
       isCache,
@@ -128,7 +126,7 @@ export class LocalMember {
     return {
       at: this.endpoints,
       ...{ keys, hasSoleVoter },
-      ...{ stage, serverId, clusterId, replaces, discards, isUnused, hasLeader, isCache, invitedTo },
+      ...{ stage, serverId, clusterId, replaces, isUnused, hasLeader, isCache, invitedTo },
       ...this.parts.server.history(),
     };
   }

@@ -18,8 +18,6 @@ export interface MemberRecord {
   readonly host?: string | undefined;
   /** The clusters that a load has replaced, here or on the server that has invited this one. */
   readonly replaces: readonly string[];
-  /** Those that an operator has replaced with a load on this server. */
-  readonly discards?: readonly string[] | undefined;
   /** Until it has joined. */
   readonly invitation?: Invitation | undefined;
   /** Until it has joined: the server for whose cluster it has given up its own. */
@@ -66,7 +64,7 @@ export function prepareVolume(volume: MemberVolume, hasPrimary: boolean, logger:
   }
   // Without its `replicaof`, a server that has never joined is a primary.
   volume.forgetSync();
-  volume.updateMember({ ...NO_MEMBER, stage: 'alone', host: undefined, replaces: [], discards: undefined });
+  volume.updateMember({ ...NO_MEMBER, stage: 'alone', host: undefined, replaces: [] });
 }
 
 /** Replaces the placeholder with the identity that a cluster expects. */
@@ -75,15 +73,12 @@ export function prepareToJoin(volume: MemberVolume, invitation: Invitation, admi
   volume.clearData(false);
   volume.adopt(invitation);
   const replaces = invitation.replaces.filter((id) => id !== clusterId);
-  volume.updateMember({ ...admission, stage: 'joining', clusterId, replaces, discards: undefined });
+  volume.updateMember({ ...admission, stage: 'joining', clusterId, replaces });
 }
 
-/** Call this when an operator's load is complete. The other members of the cluster that it replaces then give up their data. */
-export function recordDiscard(volume: MemberVolume): void {
-  const { stage, clusterId, replaces, discards = [] } = volume.member;
-  if (stage !== 'member' || clusterId === undefined) return;
-  volume.updateMember({
-    replaces: [...new Set([...replaces, clusterId])],
-    discards: [...new Set([...discards, clusterId])],
-  });
+/** Call this when a load is complete. The members of the cluster that it replaces stop serving once they meet this server. */
+export function recordReplacement(volume: MemberVolume): void {
+  const { stage, clusterId, replaces } = volume.member;
+  if (stage === 'member' && clusterId !== undefined)
+    volume.updateMember({ replaces: [...new Set([...replaces, clusterId])] });
 }

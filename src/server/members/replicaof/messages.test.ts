@@ -11,7 +11,7 @@ const invitation = {
   addresses: [{ id: 1, ...endpoints }],
 };
 const from = {
-  ...{ stage: 'member', serverId: 1, clusterId: 'c', replaces: ['b'], discards: ['b'], invitedTo: 'd' },
+  ...{ stage: 'member', serverId: 1, clusterId: 'c', replaces: ['b'], invitedTo: 'd' },
   ...{ isUnused: false, hasLeader: true, isCache: false, at: endpoints },
   logEnd: { term: 2, index: 3 },
   timeline: { terms: [[2, 1]], lastIndex: 3 },

@@ -66,7 +66,7 @@ const isIntroduction = (value: Partial<Introduction> | null): boolean =>
   value !== null &&
   Number.isSafeInteger(value.serverId) &&
   isText(value.clusterId) &&
-  [value.replaces, value.discards].every((ids) => isListOf(ids, isText)) &&
+  isListOf(value.replaces, isText) &&
   [value.isUnused, value.hasLeader, value.isCache].every(isFlag) &&
   isEndpoints(value.at) &&
   isPosition(value.logEnd) &&

@@ -3,7 +3,12 @@ import type { Timer } from '../../../base/clock.ts';
 import { invalid, messageOf } from '../../../common/errors.ts';
 import { addressText } from '../../../replication/net/tcp-sockets.ts';
 import type { Endpoint } from '../../protocols/redis/cluster-view.ts';
-import { LOADING_CLUSTER, type Settlement, type SettleRequest } from '../../protocols/redis/replication.ts';
+import {
+  LOADING_CLUSTER,
+  type Settlement,
+  type SettleRequest,
+  type Successor,
+} from '../../protocols/redis/replication.ts';
 import type { ServerAt } from '../announcing.ts';
 import { askToJoin } from '../joiner/admission.ts';
 import { isEmpty, type Decision, type Permissions, type Rebuild } from '../joiner/decide.ts';
@@ -96,16 +101,18 @@ export class ReplicaSource implements Source {
   }
 
   /** Describes what `kvraft settle` would do. If the request names that conflict, it also begins to do it. */
-  async settle({ conflict: confirmed, loadsFiles }: SettleRequest): Promise<Settlement> {
+  async settle({ conflict: confirmed, loadsFiles, successor }: SettleRequest): Promise<Settlement> {
     const { member } = this;
     const { files, config, volume, logger } = this.#parts;
+    if (successor !== undefined) this.#hearChoice(successor);
     this.#joiner.check();
     const { cause = '', remedy = '', gives = null } = member.isOver ? {} : (this.#conflict ?? {});
     const { rival } = 'rival' in this.#decision ? this.#decision : {};
     const canLoadFiles = gives === 'files' && config.primary === null && member.record.stage === 'member';
     const conflict = [gives, member.local.clusterId, rival?.clusterId].join();
     const changedFiles = this.#files.difference === '' ? [] : files.changed;
-    const keys = { own: member.local.keys, other: this.#keysOf(rival) };
+    const { keys: own = null, hasPendingEntries } = member.local;
+    const keys = { own, other: this.#keysOf(rival) ?? null, hasPendingEntries };
     const settlement = { conflict, cause, remedy, gives, canLoadFiles, changedFiles, keys };
     if (confirmed === undefined) return settlement;
     if (confirmed !== conflict || gives === null || (loadsFiles === true && !canLoadFiles))
@@ -124,6 +131,13 @@ export class ReplicaSource implements Source {
     }
     this.#joiner.check();
     return settlement;
+  }
+
+  /** Only the running command discards data. A record of it would also discard what this cluster acknowledges days later. */
+  #hearChoice({ replaces, host, port, ...standing }: Successor): void {
+    if (replaces !== this.member.local.clusterId) return;
+    const facts = { stage: 'member', isUnused: false, isSource: false, isChosen: true } as const;
+    this.#joiner.hear('command', { replaces: [replaces], address: { host, port }, ...facts, ...standing });
   }
 
   /** Only an answer at the Redis port has the number. */
@@ -174,10 +188,13 @@ export class ReplicaSource implements Source {
     const obstacle = this.#obstacle || (isOverdue && own.stage === 'waiting' ? this.#whyWaiting : '');
     const isInvited = own.stage === 'waiting' && config.primary === null && obstacle !== '';
     this.#conflict =
-      describeConflict(decision, own, this.#filesText) ?? (isInvited ? describeInvitation(obstacle) : null);
+      describeConflict(decision, own, this.#filesText) ??
+      (isInvited ? describeInvitation(obstacle, this.#inviterOf(own)) : null);
     const conflict = this.#conflict === null ? '' : textOf(this.#conflict);
-    if (conflict === '' || isInvited) logger.succeeded('conflict');
-    else logger.failed('conflict', conflict);
+    const task = conflict === '' || isInvited ? null : decision.step === 'refuse' ? 'refusing' : 'conflict';
+    for (const each of ['conflict', 'refusing'] as const)
+      if (each === task) logger.failed(each, conflict);
+      else logger.succeeded(each);
     const missing = missingReplicas(own, config.wait, this.answers.applicants);
     const reason =
       own.stage === 'waiting' ? conflict || this.#whyWaiting : missing && `this server ${missing}`;
@@ -191,6 +208,16 @@ export class ReplicaSource implements Source {
       ' ',
     );
     if (this.isDelaying && decision.step !== 'rebuild' && decision.step !== 'found') this.#checkDelay(own);
+  }
+
+  /** A server with data that keeps inviting this one. */
+  #inviterOf(own: Local): Answer | undefined {
+    return this.#joiner
+      .answers(own)
+      .map(({ answer }) => answer)
+      .find(
+        ({ clusterId, stage, isUnused }) => clusterId === own.invitedTo && stage === 'member' && !isUnused,
+      );
   }
 
   #checkDelay(own: Local): void {
@@ -311,10 +338,12 @@ export class ReplicaSource implements Source {
     this.#joiner.check();
     if (this.member.isOver) return;
     const isBusy = isSearching || this.#refusal !== '' || (this.isDelaying && own?.stage !== 'member');
+    // A leader notices a silent member after two election timeouts, and must then reach its address within `CONTACT_MS`.
+    const isWatching = own?.isLeader === true && own.members.length > 1;
     const tickMs =
       own?.stage === 'joining' || (this.isDelaying && !isBusy)
         ? TICK_MS.joining
-        : isBusy
+        : isBusy || isWatching
           ? TICK_MS.searching
           : TICK_MS.settled;
     const leftMs = config.wait.msMin - (clock.monotonicMs() - this.#startedMs);
@@ -332,9 +361,9 @@ export class ReplicaSource implements Source {
     this.#watchOutage(own);
     if (own.stage !== 'member') return;
     // A load or a recovery has replaced the cluster, or a crash has undone a load that was about to.
-    const { clusterId, discards = [] } = member.record;
-    if (own.clusterId !== '' && (own.clusterId !== clusterId || discards.includes(clusterId)))
-      member.remember({ clusterId: own.clusterId, replaces: own.replaces, discards: own.discards });
+    const { clusterId = '', replaces } = member.record;
+    if (own.clusterId !== '' && (own.clusterId !== clusterId || replaces.includes(clusterId)))
+      member.remember({ clusterId: own.clusterId, replaces: own.replaces });
     // It has followed another server only to join.
     if (member.primary === null && member.record.met !== undefined) member.remember({ met: undefined });
     if (own.isLeader && this.isRefusing) this.#handOver(own);

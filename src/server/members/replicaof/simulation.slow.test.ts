@@ -11,6 +11,7 @@ const FIRST_SEED = Number(process.env['KVRAFT_FIRST_SEED'] ?? 1);
 const EVENTS = [
   ...Object.values(INCIDENTS).map(({ name }) => name),
   ...['cluster', 'data', 'files'].map((what) => `kvraft settle gives up the ${what}`),
+  'kvraft settle replaces the data',
   ...['kvraft recover', 'a server recovers by itself', 'restore a copy', 'scale down'],
 ];
 

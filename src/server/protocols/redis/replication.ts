@@ -22,7 +22,18 @@ export interface SettingsReport {
   readonly digests: Readonly<Record<string, string>>;
 }
 
+/** A server that has loaded Redis's files at an operator's command, and so `replaces` its former cluster. */
+export interface Successor {
+  readonly replaces: string;
+  readonly clusterId: string;
+  readonly serverId: number;
+  readonly host: string;
+  readonly port: number;
+}
+
 export interface SettleRequest {
+  /** Makes a member of the replaced cluster move its data aside, and join that server. */
+  readonly successor?: Successor | undefined;
   /** The conflict that the operator has seen and wants to settle. Without it, nothing changes. */
   readonly conflict?: string | undefined;
   /** Replace the data of the cluster with Redis's files, instead of giving those up. */
@@ -39,7 +50,11 @@ export interface Settlement {
   readonly canLoadFiles: boolean;
   readonly changedFiles: readonly string[];
   /** The number of keys on this server, and on the one that it would join, if they are known. */
-  readonly keys: { readonly own?: number | undefined; readonly other?: number | undefined };
+  readonly keys: {
+    readonly own: number | null;
+    readonly other: number | null;
+    readonly hasPendingEntries: boolean;
+  };
 }
 
 /** The getters can change at any time. */

@@ -18,6 +18,7 @@ import { replicaConfigOf } from '#dist/operations/redis-server/replicas/replica-
 import { translate, type Translation } from '#dist/operations/redis-server/translate.js';
 import { Volume } from '#dist/operations/redis-server/volume.js';
 import { randomHex } from '#dist/replication/replica/members/identity.js';
+import { defaultReplicaOptions } from '#dist/replication/replica/options.js';
 import { readTextOn, type Vfs } from '#dist/replication/wal/vfs.js';
 import type { Contact, ReplicaConfig, ReplicaNetwork } from '#dist/server/members/replicaof/local-member.js';
 import { askPeerWith } from '#dist/server/peers/admin-client.js';
@@ -28,7 +29,7 @@ import { SimProcess } from '#dist/verification/sim/process.js';
 import type { Scheduler } from '#dist/verification/sim/scheduler.js';
 import type { Machine, Network } from './network.ts';
 import { DIRECTORY, dumpOn, readerOn, type Dump } from './redis-files.ts';
-import { configOf, LOG_PORT, platformOf, secretOf, type Host, type Server } from './server.ts';
+import { configOf, LOG_PORT, OPTIONS, platformOf, secretOf, type Host, type Server } from './server.ts';
 
 /** Replaces `ROLLOUT_MS`, which would only make a run longer. */
 export const ROLLOUT_MS = 15_000;
@@ -378,7 +379,12 @@ export class Container implements Machine {
     const { containers, settings } = this.deployment;
     const environment = settings.hasCount ? { KVRAFT_REPLICAS: `${containers.length - 1}` } : {};
     const config = replicaConfigOf(translation, configured, { isReachable: true, environment, startMs: 0 });
-    return { ...config, wait: { ...config.wait, msMax: Math.min(config.wait.msMax, ROLLOUT_MS) } };
+    // The shortest wait covers two election timeouts, which are longer here.
+    const msMin = (config.wait.msMin * OPTIONS.electionTimeoutMs) / defaultReplicaOptions.electionTimeoutMs;
+    return {
+      ...config,
+      wait: { ...config.wait, msMin, msMax: Math.max(msMin, Math.min(config.wait.msMax, ROLLOUT_MS)) },
+    };
   }
 
   #network(host: Host, keys: Parameters<typeof askPeerWith>[0]): ReplicaNetwork {

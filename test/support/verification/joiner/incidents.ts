@@ -197,6 +197,23 @@ export const INCIDENTS = {
       await world.pass(2_000);
     },
   },
+  loadAlone: {
+    name: "a load of Redis's files while the replicas are down, which then serve without the primary",
+    isRoutine: false,
+    canHappen: hasThreeVoters,
+    async run(operator) {
+      const { world, containers } = operator;
+      const [primary, ...replicas] = containers as [Container, ...Container[]];
+      for (const replica of replicas) await operator.halt(replica);
+      await operator.runRedis(primary);
+      world.start(primary);
+      await world.pass(2_000);
+      await operator.followAdvice();
+      await operator.halt(primary);
+      for (const replica of replicas) world.start(replica);
+      await world.pass(5_000);
+    },
+  },
   strays: {
     name: 'a second deployment at the same addresses, with stray replicas of the first',
     isRoutine: false,

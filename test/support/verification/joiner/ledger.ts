@@ -42,8 +42,6 @@ export class Ledger {
   readonly #sightings: Sighting[] = [];
   /** The last state of each volume. It has no writes if the server can have forgotten that they are committed. */
   readonly #states = new Map<Container, Sighting>();
-  /** The clusters that a load has replaced at an operator's command. */
-  readonly #discarded = new Set<string>();
   /** The clusters of caches that have reported a loss. */
   readonly #reported = new Set<string>();
 
@@ -159,10 +157,10 @@ export class Ledger {
         (lineage.includes(write.clusterId) || (write.clusterId === '' && this.#wasIn(lineage, write)));
   }
 
-  /** `kvraft settle --keep files` gives up the data of the whole cluster. */
-  onChosenFiles(container: Container, server: Server): void {
-    this.#discarded.add(server.clusterId);
-    this.released.add(container);
+  /** `kvraft settle --keep files` gives up the writes that a cluster has had so far, but no later ones. */
+  onLoadEnded(clusterId: string): void {
+    for (const write of this.writes)
+      write.isForfeited ||= write.clusterId === clusterId || this.#wasIn([clusterId], write);
   }
 
   onCacheReport(container: Container, server: Server, givesUp: boolean): void {
@@ -176,7 +174,7 @@ export class Ledger {
     const own = this.#states.get(container);
     const held = this.dataOf(container);
     this.#states.delete(container);
-    if (this.released.has(container) || this.#discarded.has(own?.clusterId ?? '')) return this.forfeit(held);
+    if (this.released.has(container)) return this.forfeit(held);
     for (const other of this.#containers()) if (other !== container) this.observe(other);
     const target = container.volume.member.invitation?.clusterId ?? own?.clusterId;
     const isProof = ({ container: other, clusterId, replaces, atMs }: Sighting): boolean =>
@@ -207,7 +205,6 @@ export class Ledger {
         write.deployment === deployment &&
         isAcknowledged &&
         !isForfeited &&
-        !this.#discarded.has(clusterId) &&
         !this.#reported.has(clusterId) &&
         (!isRolledBack || isCommitted(id)),
     );

@@ -155,11 +155,43 @@ export class Operator {
     if (found?.gives == null || container.server?.replication !== source) return false;
     const loadsFiles = found.canLoadFiles && world.prng.chance(0.5);
     this.#note(container, `kvraft settle gives up the ${loadsFiles ? 'cluster' : found.gives}`);
-    if (loadsFiles) world.ledger.onChosenFiles(container, server);
+    if (loadsFiles) world.ledger.released.add(container);
     else if (found.gives !== 'invitation') world.ledger.forfeit(container.changedDump?.writes ?? []);
     if (found.gives === 'data') world.ledger.released.add(container);
+    const { clusterId, others } = server;
     await world.outcomeOf(source.settle({ conflict: found.conflict, loadsFiles }), 0);
+    if (loadsFiles)
+      await this.#replaceOthers(
+        container,
+        clusterId,
+        others.map(({ machine }) => machine as Container),
+      );
     return true;
+  }
+
+  /** The rest of `kvraft settle --keep files`, which an operator can interrupt. */
+  async #replaceOthers(container: Container, replaces: string, others: readonly Container[]): Promise<void> {
+    const { world } = this;
+    const isLoaded = (): boolean =>
+      container.server?.isOpen === true && container.server.clusterId !== replaces;
+    const hasLoaded = await world.until(isLoaded, 5_000, 50);
+    world.ledger.onLoadEnded(replaces);
+    if (!hasLoaded || world.prng.chance(0.3)) return;
+    const { clusterId, serverId } = container.server!;
+    const { name, ip, deployment } = container;
+    const successor = {
+      replaces,
+      clusterId,
+      serverId,
+      host: deployment.settings.hasNames ? name : ip!,
+      port: 6_379,
+    };
+    for (const other of others) {
+      if (other.server?.isOpen !== true || other.server.clusterId !== replaces) continue;
+      this.#note(other, 'kvraft settle replaces the data');
+      world.ledger.released.add(other);
+      await world.outcomeOf(other.server.replication!.settle({ successor }), 0);
+    }
   }
 
   async #recover(container: Container): Promise<boolean> {

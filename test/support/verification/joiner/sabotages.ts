@@ -57,7 +57,7 @@ function recoversWhen(condition: (decision: Decision, own: Local) => boolean): U
   });
 }
 
-const followsWithoutProof = (): Undo => onAnswer((answer) => ({ ...answer, discards: answer.replaces }));
+const followsWithoutProof = (): Undo => onAnswer((answer) => ({ ...answer, isChosen: true }));
 
 const PLAIN = { isCache: false, hasCount: false, replicasMin: 0, size: 3, writeEveryMs: 300 };
 const NO_SIGN = { ...PLAIN, hasNames: false, hasSign: false };
@@ -119,6 +119,12 @@ export const sabotages: readonly Sabotage[] = [
     apply: followsWithoutProof,
     failure: LOST,
     focus: { ...PLAIN, incident: INCIDENTS.recovery },
+  },
+  {
+    name: 'a load also discards what the earlier cluster acknowledges after the command',
+    apply: followsWithoutProof,
+    failure: LOST,
+    focus: { ...PLAIN, incident: INCIDENTS.loadAlone },
   },
   {
     name: 'an empty primary does not wait',
