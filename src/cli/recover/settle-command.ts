@@ -4,6 +4,7 @@ import { serverPort, type PeerPort } from '../../operations/admin/peer-port.ts';
 import { localServer } from '../../operations/install/installation.ts';
 import { detach } from '../../operations/recover/detach.ts';
 import { settle, type Settling } from '../../operations/recover/settle.ts';
+import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import { readConfig } from '../../server/config/config.ts';
 import { openClusterKeys } from '../../server/security/cluster-secret.ts';
 import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
@@ -28,13 +29,17 @@ const hiddenCommand = (program: Command, name: string): Command =>
   );
 
 /** The peer port of the `redis-server` in this directory or container. */
-async function ownPort(path: string, command: Command): Promise<PeerPort> {
+async function ownServer(
+  path: string,
+  command: Command,
+): Promise<{ readonly port: PeerPort; readonly keys: ClusterKeys }> {
   const { file, environment } = localServer(path, command.getOptionValueSource('config') === 'default');
   const config = readConfig(file, { environment });
   const [own, other] = config.servers;
   if (own === undefined || other !== undefined)
     throw invalid('run this command in the directory or the container of a redis-server');
-  return serverPort(own, await openClusterKeys(config));
+  const keys = await openClusterKeys(config);
+  return { port: serverPort(own, keys), keys };
 }
 
 export function registerDetach(program: Command): void {
@@ -46,7 +51,7 @@ export function registerDetach(program: Command): void {
     .addOption(configOption())
     .option('-y, --yes', 'do not ask for confirmation')
     .action(async (options: Omit<SettleOptions, 'keep'>, command: Command) => {
-      const openPort = (): Promise<PeerPort> => ownPort(options.config, command);
+      const openPort = async (): Promise<PeerPort> => (await ownServer(options.config, command)).port;
       const confirmed = async (): Promise<void> => (options.yes ? undefined : confirm('detach', 'change'));
       await runChange(options, (change) => detach({ ...change, openPort, confirm: confirmed }));
     });
@@ -67,10 +72,10 @@ export function registerSettle(program: Command): void {
     )
     .option('-y, --yes', 'do not ask for confirmation')
     .action(async (options: SettleOptions, command: Command) => {
-      const port = await ownPort(options.config, command);
+      const { port, keys } = await ownServer(options.config, command);
       const confirmed = async (): Promise<void> => (options.yes ? undefined : confirm('settle', 'choice'));
       await runChange(options, (change) =>
-        settle(port, { ...change, keep: options.keep, confirm: confirmed }),
+        settle(port, { ...change, keys, keep: options.keep, confirm: confirmed }),
       );
     });
 }

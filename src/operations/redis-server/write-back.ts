@@ -26,7 +26,7 @@ import { saveFiles } from './save-files.ts';
 import { OWN_TIMEOUT_MS } from './server-run.ts';
 import type { FileNames } from './settings.ts';
 import { isGuarded, OUTDATED, removeGuard } from './start-guard.ts';
-import { saveStoppedMember } from './stopped-save.ts';
+import { replacedServerIn, saveReplaced, saveStoppedMember } from './stopped-save.ts';
 import { redisRunningIn } from './surroundings.ts';
 import { invalid } from './syntax.ts';
 import type { Translation } from './translate.ts';
@@ -155,6 +155,11 @@ async function allowOutdated({ directory, files }: Translation): Promise<string>
 /** Returns a description of the result. */
 export async function writeBack(translation: Translation, surroundings: Surroundings): Promise<string> {
   if (translation.choices.includes(OUTDATED)) return allowOutdated(translation);
+  const replaced = replacedServerIn(translation.directory);
+  if (replaced !== null) {
+    becomeOwnerOf(translation.directory);
+    return saveReplaced(translation, replaced, await surroundings.incarnation());
+  }
   const volume = new Volume(translation.directory);
   if (!volume.isLoaded || volume.member.stage === 'joining')
     throw invalid(
