@@ -119,6 +119,11 @@ export const TASKS = {
     'serves no data until you choose its role',
     'choose one of the commands that the message names',
   ],
+  'key-rotation': [
+    LASTING,
+    'has not yet shut out the servers that have only a removed password',
+    'give every replica a current password in `masterauth` (docs/redis-replicas.md#change-a-password)',
+  ],
   detach: [LASTING_ERROR, 'could not become a single server', 'remove the cause, and repeat `kvraft detach`'],
   'replica-wait': [
     LASTING,

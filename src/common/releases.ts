@@ -230,6 +230,8 @@ const FEATURES = {
   replacingRestores: 7,
   /** A server with `replicaof` keeps Redis from starting on its files. Release 6 would not remove that guard after a downgrade. */
   guardedReplicas: 7,
+  /** Members replace their secret and token when a password is removed. Release 6 could not fetch the new ones. */
+  rotatedKeys: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -79,6 +79,8 @@ export class Group {
   #master: Endpoint | null = null;
   /** The master as clients last got it. Null until this Sentinel has clients. */
   #announced: Endpoint | null = null;
+  /** The address that `#announced` stood for. */
+  #announcedAt = '';
   #isMasterDown = false;
   #isMasterForeign = false;
   /** When the members last named a master, when that also responded, and when it last did not. */
@@ -140,7 +142,11 @@ export class Group {
 
   /** The master's address for clients. Until a server names one, this is the monitored address. */
   get master(): Endpoint {
-    return this.forClients(this.masterAddress);
+    const { masterAddress } = this;
+    const current = this.forClients(masterAddress);
+    // The name of a master that is gone can already lead to its successor, whose start script must recognize itself.
+    const isGone = this.#announcedAt === nameOf(masterAddress) && (this.masterProbe?.report ?? null) === null;
+    return isGone && isIP(current.host) !== 0 ? (this.#announced ?? current) : current;
   }
 
   /** Like `master`, but with an IP address if that is known. */
@@ -183,6 +189,7 @@ export class Group {
   /** From now on, changes are announced. */
   beginAnnouncing(): void {
     this.#announced = this.master;
+    this.#announcedAt = nameOf(this.masterAddress);
     this.announce('+monitor', 'master', { data: this.master, sentinel: null });
   }
 
@@ -396,6 +403,7 @@ export class Group {
     if (this.#announced === null) return;
     if (!this.#isMasterForeign && nameOf(this.master) !== nameOf(this.#announced))
       this.#announceSwitch(former, this.#announced);
+    if (!this.#isMasterForeign) this.#announcedAt = nameOf(this.masterAddress);
     const isDown = this.#isMasterForeign || nowMs - this.#namedMs >= this.config.downAfterMs;
     if (isDown === this.#isMasterDown) return;
     this.#isMasterDown = isDown;

@@ -13,7 +13,7 @@ import type { Volume } from './volume.ts';
 
 export interface MemberSetup extends Pick<
   ReplicaSetParts,
-  'translation' | 'configured' | 'restart' | 'saveCopy'
+  'translation' | 'configured' | 'restart' | 'saveCopy' | 'onFatal'
 > {
   readonly volume: Volume;
   readonly logger: FailureLog;

@@ -14,7 +14,7 @@ import { supports } from '../../common/releases.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { SaveAtStop } from '../../server/protocols/redis/snapshots.ts';
-import type { RunningServer, ServerIncarnation } from '../../server/runtime/setup.ts';
+import type { RunningServer } from '../../server/runtime/setup.ts';
 import { LOADING } from '../../server/status/subsystems/access.ts';
 import { bindName } from '../../server/ports/bind-address.ts';
 import { launch } from '../serve/launch.ts';
@@ -135,7 +135,7 @@ async function asOwner(server: RunningServer, work: (client: Client) => Promise<
   await work(client).finally(() => client.close());
 }
 
-export interface RunParts extends MemberSetup, Pick<ServerIncarnation, 'onFatal'> {
+export interface RunParts extends MemberSetup {
   /** Stops the process. */
   readonly onShutdown: () => void;
 }
@@ -146,7 +146,7 @@ function launcherOf(
   whyClosed: (hasUsers: boolean) => string,
 ): Launcher {
   const { volume, translation, configured, logger, onFatal } = parts;
-  const credentials = credentialsOf(translation);
+  const credentials = credentialsOf(translation, configured);
   const interfaces = (): NetworkInterfaceInfo[] =>
     Object.values(networkInterfaces()).flatMap((all) => all ?? []);
   const prepare: Launcher['prepare'] = async (announced) => {

@@ -25,6 +25,7 @@ import { declaredAccess, declareUsers } from '../serve/declared-users.ts';
 import { OPERATOR } from '../config/layout.ts';
 import type { ConfiguredUsers } from './configured-users.ts';
 import { prefixUserOf } from './prefix-users.ts';
+import { newestKeyId } from './replicas/member-keys.ts';
 import { disabledIn, renamingsOf } from './renamed-commands.ts';
 import { invalid } from './syntax.ts';
 import type { Translation } from './translate.ts';
@@ -65,6 +66,8 @@ async function setOperator({ server, volume }: UserParts, access: AccessManager)
   // Commands must not use a placeholder, whose data the join deletes. It still needs an administrator.
   const { id: tokenId, hash } = volume.member.stage === 'waiting' ? makeToken() : stored;
   const token = { id: tokenId, hash };
+  // The members agree on the tokens of a rotation.
+  if (newestKeyId(server.access) !== '') return;
   await declare(server, access, { roles: [], users: [{ name: OPERATOR, roles: [ADMIN], tokens: [token] }] }, [
     null,
   ]);

@@ -13,9 +13,9 @@ import type { SecretConfig } from '../config/secret.ts';
 
 /** An eavesdropper on a handshake could brute-force a shorter secret offline. */
 const SECRET_CHARS_MIN = 32;
-const SECRETS_MAX = 8;
+export const SECRETS_MAX = 8;
 /** The minimum interval between checks for a changed secret file. */
-const READ_EVERY_MS = 1_000;
+const READ_EVERY_MS = 100;
 const READABLE_BY_ALL = 0o004;
 
 /** Loads the cluster secret, or returns null if none is configured. Throws `INVALID_CONFIG`. */

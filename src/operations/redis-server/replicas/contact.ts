@@ -9,6 +9,7 @@ import { KvraftError } from '../../../common/errors.ts';
 import type { TlsFiles } from '../../../common/tls/tls-files.ts';
 import { RedisSocket } from '../../../migration/redis/redis-socket.ts';
 import { addressText } from '../../../replication/net/tcp-sockets.ts';
+import type { ConfiguredAcl } from '../../../server/protocols/redis/acl/configured.ts';
 import type { Endpoint } from '../../../server/protocols/redis/cluster-view.ts';
 import { CONTACT_OPTION } from '../../../server/protocols/redis/replication.ts';
 import { failureOf, outgoingTlsFiles, outgoingTlsOptions, type Failure } from '../outgoing.ts';
@@ -32,7 +33,7 @@ export interface Credentials {
 }
 
 /** A primary has no `masterauth`, but usually the same password as its replicas. */
-export function credentialsOf(translation: Translation): Credentials {
+export function credentialsOf(translation: Translation, acl: Pick<ConfiguredAcl, 'password'>): Credentials {
   const { replication } = translation;
   const tls = usesTls(translation) && translation.tls.ca !== '' ? outgoingTlsFiles(translation) : null;
   return {
@@ -40,7 +41,7 @@ export function credentialsOf(translation: Translation): Credentials {
       return replication.user;
     },
     get password() {
-      return replication.password || (replication.replicaof === '' ? translation.password : '');
+      return replication.password || (replication.replicaof === '' ? acl.password : '');
     },
     tls,
     // The server watches the same files for its peer connections, and logs what happens to them.

@@ -1,7 +1,7 @@
 /** Connects the joiner and the role of one run to its Redis ports (docs/adr/0083-replicaof-joins-a-cluster.md). */
 import { withoutMapping } from '../../../base/loopback.ts';
 import { poll } from '../../../base/retry.ts';
-import { invalid } from '../../../common/errors.ts';
+import { invalid, misconfigured } from '../../../common/errors.ts';
 import { hashesOf } from '../../../common/password-hash.ts';
 import { supports } from '../../../common/releases.ts';
 import type { MemberParts } from '../../../server/members/replicaof/local-member.ts';
@@ -9,32 +9,39 @@ import { parseRequest } from '../../../server/members/replicaof/messages.ts';
 import { ReplicaSource } from '../../../server/members/replicaof/replica-source.ts';
 import { needsNoPassword } from '../../../server/protocols/redis/acl/logins.ts';
 import type { Endpoint, Fields } from '../../../server/protocols/redis/cluster-view.ts';
-import type {
-  Contact,
-  OwnRules,
-  Replication,
-  UserDigest,
-  SettingsReport,
-  Settlement,
-  SettleRequest,
+import {
+  REPLICA_USERS_VARIABLE,
+  type Contact,
+  type OwnRules,
+  type Replication,
+  type UserDigest,
+  type SettingsReport,
+  type Settlement,
+  type SettleRequest,
 } from '../../../server/protocols/redis/replication.ts';
 import type { RunningServer } from '../../../server/runtime/setup.ts';
 import type { ConfiguredUsers } from '../configured-users.ts';
 import type { Translation } from '../translate.ts';
 import type { Volume } from '../volume.ts';
+import { KeyRotation } from './key-rotation.ts';
 import { LeadershipReturn } from './leadership-return.ts';
+import { MemberKeys } from './member-keys.ts';
 import { ServerRole, type RoleParts } from './role.ts';
 import { SharedConfig } from './shared-config.ts';
 import { askMembers } from './survey.ts';
 
 const UNKNOWN_PRIMARY: Endpoint = { host: '?', port: 0 };
 const TICK_MS = 500;
+/** A server with a removed password has access until the rotation is complete. */
+const ROTATION_EVERY_MS = 100;
 const SETTINGS_EVERY_MS = 1_000;
 const HANDING_OVER = { delayMs: 50, timeoutMs: 3_000 } as const;
 
 export interface ReplicaSetParts
   extends Omit<MemberParts, 'isOpen' | 'settings'>, Pick<RoleParts, 'saveCopy'> {
   readonly volume: Volume;
+  /** Ends the process. */
+  readonly onFatal: (error: Error) => void;
   readonly server: RunningServer;
   readonly translation: Translation;
   readonly configured: ConfiguredUsers;
@@ -46,10 +53,11 @@ export class ReplicaSet implements Replication {
   delay: Promise<void> | null;
   readonly replicasMin: number;
   readonly priority: number;
-  readonly users = (process.env['KVRAFT_REPLICA_USERS'] ?? '').split(/[\s,]+/).filter(Boolean);
+  readonly users = (process.env[REPLICA_USERS_VARIABLE] ?? '').split(/[\s,]+/).filter(Boolean);
   readonly role: ServerRole;
   readonly #parts: ReplicaSetParts;
   readonly #shared: SharedConfig;
+  readonly #rotation: KeyRotation;
   readonly #source: ReplicaSource;
   readonly #ended = new AbortController();
   #onJoined: (() => void) | null = null;
@@ -62,6 +70,10 @@ export class ReplicaSet implements Replication {
     const source = (this.#source = new ReplicaSource({ ...parts, isOpen, settings: () => this.settings }));
     this.role = new ServerRole({ ...parts, source, hasSentinels: () => server.redisHost().hasSentinels() });
     this.#shared = new SharedConfig({ ...parts, member: source.member, role: this.role });
+    this.#rotation = new KeyRotation({
+      ...{ server, member: source.member, keys: new MemberKeys(parts.volume), replicaUsers: this.users },
+      isPrimary: () => this.role.isPrimary,
+    });
     this.delay = new Promise((resolve) => {
       source.onChange = () => {
         if (!source.isDelaying) resolve(void (this.delay = null));
@@ -75,7 +87,7 @@ export class ReplicaSet implements Replication {
   }
 
   get settings(): SettingsReport {
-    return this.#shared.report;
+    return { keys: this.#rotation.report, ...this.#shared.report };
   }
 
   get ownRules(): OwnRules | null {
@@ -178,13 +190,30 @@ export class ReplicaSet implements Replication {
       this.role.isPrimary && this.refusal === '' && !server.redisHost().hasSentinels();
     const leadership = new LeadershipReturn(member, isWanted);
     this.#source.start();
-    this.#source.contacts.onPrimary = (settings) => this.#shared.compareWith(settings);
+    this.#source.contacts.onFellow = ({ host, port, isPrimary }, settings) => {
+      if (isPrimary) this.#shared.compareWith(settings);
+      void this.#rotation.catchUpWith({ host, port }, settings);
+    };
+    repeat(ROTATION_EVERY_MS, () => this.#rotation.tick().then(() => false));
     if (configure !== null) repeat(SETTINGS_EVERY_MS, () => this.#shared.apply(configure));
     repeat(TICK_MS, async () => {
+      this.#exitIfBarred();
       await this.role.tick();
       await leadership.tick();
       return false;
     });
+  }
+
+  /** Waiting would not help, and the probes of some charts accept any reply, so a rollout would leave one copy of the data unnoticed. */
+  #exitIfBarred(): void {
+    const { member, contacts } = this.#source;
+    const { primary: reason } = contacts;
+    if (
+      member.record.stage === 'waiting' &&
+      typeof reason === 'string' &&
+      reason.includes(REPLICA_USERS_VARIABLE)
+    )
+      this.#parts.onFatal(misconfigured(`cannot join the primary: ${reason}`));
   }
 
   /** Before a stop, a voter gives its vote to a spare. A sole voter keeps it, because it is the server that the operator protects. */

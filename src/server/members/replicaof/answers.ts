@@ -50,6 +50,9 @@ export class Answers {
         return this.#describe(request.from);
       case 'join':
         return this.#invite(request, localHost);
+      case 'keys':
+        if (member.record.stage !== 'member') throw invalid('it has not joined a cluster itself');
+        return member.invitation;
       case 'claim':
         this.#accept(request.serverId, request.invitation);
         return { claimants: 0, addresses: [] };

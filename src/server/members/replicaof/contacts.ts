@@ -34,8 +34,8 @@ export class Contacts {
   isConfirmed = false;
   /** Members that are at other addresses than this server has recorded. */
   learned: readonly ServerAt[];
-  /** Receives the settings of the member at the `replicaof` address. */
-  onPrimary: (settings: Description['settings']) => void = () => undefined;
+  /** Receives the settings of each member that has responded. */
+  onFellow: (target: Target, settings: Description['settings']) => void = () => undefined;
   readonly #member: LocalMember;
   readonly #joiner: Joiner;
   /** When the next attempt at each address is due. */
@@ -184,11 +184,11 @@ export class Contacts {
     const member = this.#member;
     this.#isClaiming = false;
     this.#learn(other.addresses);
+    this.onFellow(target, other.settings);
     if (!target.isPrimary) return;
     this.isConfirmed = true;
     member.remember({ met: { address: addressText(target), serverId: other.standing.serverId } });
     member.hasMetPrimary = other.settings.isPrimary;
-    this.onPrimary(other.settings);
   }
 
   #learn(addresses: readonly ServerAt[]): void {

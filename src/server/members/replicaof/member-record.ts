@@ -31,6 +31,8 @@ export interface MemberRecord {
   readonly settings?: SettingsReport['digests'] | undefined;
   /** A digest of its own users and command names, while the cluster has the same. */
   readonly sharedRules?: string | undefined;
+  /** Identifies the passwords with which a server could have got the present secret and token. */
+  readonly keyPasswords?: { readonly keyId: string; readonly passwords: readonly string[] } | undefined;
   /** The address of its last `replicaof` directive. A member keeps it until the removal of that directive has been explained. */
   readonly replicaof?: string | undefined;
   /** What REPLICAOF has put in the place of that directive, or of its absence. */
@@ -52,7 +54,12 @@ export interface MemberVolume {
   forgetCluster(): void;
 }
 
-const NO_MEMBER = { clusterId: undefined, joins: undefined, addresses: undefined } as const;
+const NO_MEMBER = {
+  keyPasswords: undefined,
+  clusterId: undefined,
+  joins: undefined,
+  addresses: undefined,
+} as const;
 
 /** Precedes every start. Like the other changes here, it can be repeated after a crash. */
 export function prepareVolume(volume: MemberVolume, hasPrimary: boolean, logger: Logger): void {

@@ -35,6 +35,8 @@ export interface Exchanges {
   describe: [request: { readonly from?: Introduction | undefined }, response: Description];
   /** `run` differs after each start of the caller. Since release 7. */
   join: [request: { readonly endpoints: ServerEndpoints; readonly run?: string }, response: Invitation];
+  /** A member fetches the current secret and token. Since release 7. */
+  keys: [request: object, response: Invitation];
   /** A member invites an empty server that it has found at the address of another member. Only release 6 reads the response. */
   claim: [
     request: { readonly serverId: number; readonly invitation: Invitation },
@@ -81,6 +83,8 @@ function isRequest(value: Request | null): boolean {
       return value.from === undefined || isIntroduction(value.from);
     case 'join':
       return isEndpoints(value.endpoints) && (value.run === undefined || isText(value.run));
+    case 'keys':
+      return true;
     case 'claim':
       return Number.isSafeInteger(value.serverId) && isInvitation(value.invitation);
     case 'refuse':

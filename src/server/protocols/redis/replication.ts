@@ -13,6 +13,9 @@ interface Address {
   readonly port: number;
 }
 
+/** Names the users that are allowed to join although they are not administrators. */
+export const REPLICA_USERS_VARIABLE = 'KVRAFT_REPLICA_USERS';
+
 /** The connection on which another server has logged in. */
 export interface Contact {
   /** The address at which it has reached this server. */
@@ -20,13 +23,22 @@ export interface Contact {
   readonly isEncrypted: boolean;
 }
 
+/** The cluster secret and the token that a member has. */
+export interface KeysReport {
+  /** Later keys have greater ids. */
+  readonly id: string;
+  /** Whether another member has refused it newer ones. */
+  readonly isRefused: boolean;
+}
+
 /** What a server's configuration asks of the whole cluster. */
 export interface SettingsReport {
   /** Whether it has no `replicaof`, or REPLICAOF has removed that. */
   readonly isPrimary: boolean;
-  /** The member at its `replicaof` address. Since release 7, like `isLeader`. */
+  /** The member at its `replicaof` address. Since release 7, like the next two. */
   readonly follows?: number | null;
   readonly isLeader?: boolean;
+  readonly keys?: KeysReport;
   /** A digest of each replicated setting, by the name that messages use. */
   readonly digests: Readonly<Record<string, string>>;
 }

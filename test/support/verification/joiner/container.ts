@@ -299,7 +299,15 @@ export class Container implements Machine {
     const { clock } = process;
     const translation = this.#translation;
     const configured = new ConfiguredUsers(translation, volume);
-    const setup = { volume, translation, configured, logger, restart, saveCopy: async () => undefined };
+    const setup = {
+      volume,
+      translation,
+      configured,
+      logger,
+      restart,
+      onFatal,
+      saveCopy: async () => undefined,
+    };
     const member = await startMember(setup, this.#launcher(host, setup, onFatal));
     const { server, replicas, plan, isMember } = member;
     let phase: 'starting' | 'serving' | 'stopping' = 'starting';

@@ -2,13 +2,13 @@
 import { decodeUtf8, encodeUtf8 } from '../../../../base/byte-strings.ts';
 import { withoutMapping } from '../../../../base/loopback.ts';
 import { KvraftError } from '../../../../common/errors.ts';
+import type { Permissions } from '../../../../state/access/permissions.ts';
 import type { RedisClient, ResultOrTask } from '../redis-client.ts';
-import { LOADING_FILES, type Replication } from '../replication.ts';
+import { LOADING_FILES, REPLICA_USERS_VARIABLE, type Replication } from '../replication.ts';
 import { error } from '../wire/resp-replies.ts';
 
 /** Whether the user has everything that a member has: all keys, and the users. */
-function isFullAdministrator({ principal }: RedisClient): boolean {
-  const permissions = principal.enforcedPermissions;
+export function isFullAdministrator(permissions: Permissions | null): boolean {
   if (permissions === null) return true;
   if (permissions.mayAll('manage')) return !permissions.denies('acl|setuser');
   return (
@@ -18,11 +18,14 @@ function isFullAdministrator({ principal }: RedisClient): boolean {
 
 export function answerContact(client: RedisClient, replication: Replication, request: string): ResultOrTask {
   const { principal, userName } = client;
-  if (!isFullAdministrator(client) && !replication.users.includes(decodeUtf8(userName))) {
+  if (
+    !isFullAdministrator(principal.enforcedPermissions) &&
+    !replication.users.includes(decodeUtf8(userName))
+  ) {
     principal.wasDenied('permission', { command: 'replconf' });
     const reason =
       `the user ${userName} is not an administrator, and a replica can change every key and user: set masteruser to a ` +
-      `user with all commands on all keys, or list ${userName} in KVRAFT_REPLICA_USERS on the primary`;
+      `user with all commands on all keys, or list ${userName} in ${REPLICA_USERS_VARIABLE} on the primary`;
     replication.noteRefusal(decodeUtf8(reason));
     return error(`ERR ${reason}`);
   }
