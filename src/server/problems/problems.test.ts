@@ -411,7 +411,7 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       /^warning \[0\] server 0 cannot determine whose data counts[^\n]*$/,
     ],
     [cluster(failing('refusing'), {}, {}), /^warning \[0\] server 0 serves no data/],
-    [cluster(failing('refusing'), failing('refusing'), failing('refusing')), /^critical .*serves no data/],
+    [cluster(failing('refusing')), /^critical .*serves no data/],
     // Server 7 has returned empty under another id, so only the second failure counts.
     [
       cluster(
