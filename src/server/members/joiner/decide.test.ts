@@ -35,7 +35,8 @@ const timeline = (lastIndex: number, term = 2) => ({ terms: [[term, 1] as const]
 const fellow = (id: number, fields: Partial<Answer> = {}) => answer(id, 'own', { logEnd: END, ...fields });
 const stranger = (fields: Partial<Answer> = {}) => answer(0, 'other', { hasLeader: true, ...fields });
 const source = (fields: Partial<Answer> = {}) => stranger({ isSource: true, ...fields });
-const successor = (fields: Partial<Answer> = {}) => stranger({ replaces: ['own'], ...fields });
+const successor = (fields: Partial<Answer> = {}) =>
+  stranger({ replaces: ['own'], continues: ['own'], ...fields });
 
 /** An empty server at the address of a member. */
 const emptied = (id: number, fields: Partial<Answer> = {}) =>
@@ -114,6 +115,7 @@ const ROWS: Record<string, Row[]> = {
     ['has a later write', {}, [successor({ timeline: timeline(7) })], 'refuse superseded'],
     ['has a write of another term', {}, [successor({ timeline: timeline(20, 3) })], 'refuse superseded'],
     ['has a write before the timeline', {}, [successor({ timeline: { terms: [[5, 9]], lastIndex: 20 } })], 'refuse superseded'],
+    ['was replaced by a load with the same terms', {}, [successor({ continues: [], timeline: timeline(8) })], 'refuse superseded'],
     ['gets no timeline', {}, [successor()], 'refuse superseded'],
     ['still has a leader', { hasLeader: true }, [successor()], 'refuse superseded'],
     ['no longer hears the successor', { doubt: 'superseded' }, [], 'refuse superseded'],

@@ -118,8 +118,9 @@ function whenUnused(own: Local, strangers: readonly Answer[], { followsOnly }: P
 function whenSuperseded(own: Local, answers: readonly Answer[], { rebuilds }: Permissions): Decision | null {
   const successors = answers.filter((each) => replaces(each, own.clusterId));
   if (successors.length === 0) return own.doubt === 'superseded' ? refuse('superseded') : null;
-  const hasAllWrites = ({ isChosen, timeline }: Answer): boolean =>
-    isChosen === true || (timeline !== undefined && holds(timeline, own.lastWrite) === true);
+  const hasAllWrites = ({ isChosen, continues = [], timeline }: Answer): boolean =>
+    isChosen === true ||
+    (continues.includes(own.clusterId) && timeline !== undefined && holds(timeline, own.lastWrite) === true);
   const heir = rebuilds ? successors.find(hasAllWrites) : undefined;
   if (heir !== undefined) return rebuild('superseded', heir);
   const cache = successors.find(({ isCache }) => isCache === true && own.isCache === true);

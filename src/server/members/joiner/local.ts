@@ -47,6 +47,7 @@ export function localOf(
     ...{ member: node.id, serverId: serverOf(node.id), clusterId: identity.clusterId },
     ...{ members, appliedIndex, logEnd, acknowledged, hasPendingEntries },
     replaces: replica.formerClusterIds,
+    continues: replica.formerClusterIds,
     isUnused: writeCount === 0,
     keys: keyCount,
     hasLeader: replica.leaderServer() !== null,

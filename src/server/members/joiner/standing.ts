@@ -20,6 +20,8 @@ export interface Standing {
   readonly clusterId: string;
   /** The clusters that a recovery or a load has replaced with this one. */
   readonly replaces: readonly string[];
+  /** Those of them whose history its timeline continues. A load begins another, which can have the same terms. */
+  readonly continues?: readonly string[] | undefined;
   /** Whether it has never held a key. */
   readonly isUnused: boolean;
   readonly hasLeader?: boolean | undefined;
@@ -108,7 +110,7 @@ export function standingOf(status: PeerStatus): Standing & { readonly roster: Ro
   const { id, clusterId, formerClusterIds = [], leaderId, timeline, logEnd, places = [] } = status;
   return {
     stage: clusterId === '' ? 'waiting' : 'member',
-    ...{ serverId: id, clusterId, replaces: formerClusterIds, timeline, logEnd },
+    ...{ serverId: id, clusterId, replaces: formerClusterIds, continues: formerClusterIds, timeline, logEnd },
     isUnused: !isInUse(status),
     hasLeader: leaderId !== null,
     roster: {

@@ -116,6 +116,7 @@ export class LocalMember {
       serverId,
       clusterId,
       replaces,
+      continues,
       isUnused,
       hasLeader,
       isCache,
@@ -126,7 +127,7 @@ export class LocalMember {
     return {
       at: this.endpoints,
       ...{ keys, hasSoleVoter },
-      ...{ stage, serverId, clusterId, replaces, isUnused, hasLeader, isCache, invitedTo },
+      ...{ stage, serverId, clusterId, replaces, continues, isUnused, hasLeader, isCache, invitedTo },
       ...this.parts.server.history(),
     };
   }

@@ -66,7 +66,7 @@ const isIntroduction = (value: Partial<Introduction> | null): boolean =>
   value !== null &&
   Number.isSafeInteger(value.serverId) &&
   isText(value.clusterId) &&
-  isListOf(value.replaces, isText) &&
+  [value.replaces, value.continues ?? []].every((ids) => isListOf(ids, isText)) &&
   [value.isUnused, value.hasLeader, value.isCache].every(isFlag) &&
   isEndpoints(value.at) &&
   isPosition(value.logEnd) &&

@@ -23,6 +23,10 @@ test('whatever an operator does, no server gives up an acknowledged write, and t
   );
 });
 
+test('seeds that once failed pass', async () => {
+  await checkSeeds([250, 5_215]);
+});
+
 test('the replicas serve without their primary', async () => {
   await checkSeeds(seedsFrom(FIRST_SEED, byTier(10, 30, 300)), { incident: KILLED_PRIMARY });
 });
