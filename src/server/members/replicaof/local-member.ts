@@ -117,6 +117,7 @@ export class LocalMember {
       serverId,
       clusterId,
       replaces,
+      continues,
       isUnused,
       hasLeader,
       isCache,
@@ -127,7 +128,7 @@ export class LocalMember {
     return {
       at: this.endpoints,
       ...{ keys, hasSoleVoter },
-      ...{ stage, serverId, clusterId, replaces, isUnused, hasLeader, isCache, invitedTo },
+      ...{ stage, serverId, clusterId, replaces, continues, isUnused, hasLeader, isCache, invitedTo },
       ...this.parts.server.history(),
     };
   }
