@@ -11,7 +11,7 @@ export const RELEASE = 7;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 3;
+export const DRAFT: number = 4;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -230,6 +230,8 @@ const FEATURES = {
   replacingRestores: 7,
   /** A server with `replicaof` keeps Redis from starting on its files. Release 6 would not remove that guard after a downgrade. */
   guardedReplicas: 7,
+  /** The state records the Sentinels, with whose grant one of two voters continues alone. */
+  witnesses: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -1,7 +1,8 @@
 /** Elections (paper §5.2, §5.4.1; pre-vote, thesis §9.6). */
 import { jointVoteResult } from './quorum.ts';
 import type { Raft } from './raft.ts';
-import { members } from './confchange/apply.ts';
+import { isVoter, members } from './confchange/apply.ts';
+import { encodeConfEntry } from './confchange/encoding.ts';
 import { NO_MEMBER, type MemberId, type RequestVote } from './types.ts';
 
 /**
@@ -22,6 +23,21 @@ export function campaign(raft: Raft, transfer: boolean): void {
   raft.becomeCandidate();
   requestVotes(raft, { preVote: false, transfer });
   // The candidate's own vote is counted once it is durable: see `RawNode.persisted`.
+}
+
+/**
+ * Starts an election in which the other of two voters has become a learner. That one can neither commit an entry nor win a term
+ * without this member, so this log has all committed entries, and the next term has no other leader.
+ */
+export function takeOver(raft: Raft): void {
+  const learners = [...members(raft.conf)].filter((member) => member !== raft.id).sort((a, b) => a - b);
+  const steps = learners.flatMap((member) =>
+    isVoter(raft.conf, member) ? ({ type: 'add-learner', member } as const) : [],
+  );
+  const conf = { voters: [raft.id], votersOutgoing: [], learners, learnersNext: [] };
+  raft.becomeCandidate();
+  const data = encodeConfEntry({ change: { steps, context: new Uint8Array(0) }, conf });
+  raft.appendOwn('conf-change', data, raft.log.lastStampMs);
 }
 
 /**

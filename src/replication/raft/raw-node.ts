@@ -2,7 +2,7 @@ import { applyConfChange, isVoter, members } from './confchange/apply.ts';
 import { decodeConfEntry, encodeConfEntry } from './confchange/encoding.ts';
 import type { RaftConfig, Refusal } from './config.ts';
 import { CoreNode, type FollowerProgress } from './core-node.ts';
-import { countVote, hearsLeader, preCampaign } from './election.ts';
+import { countVote, hearsLeader, preCampaign, takeOver } from './election.ts';
 import { Raft } from './raft.ts';
 import type { Ready } from './ready.ts';
 import { isVoteDurable } from './step-follower.ts';
@@ -26,6 +26,8 @@ const TICKS_BETWEEN_CANDIDATES = 2;
  */
 export class RawNode extends CoreNode<Message> {
   readonly #raft: Raft;
+  /** Whether a voter may call `takeOver`. The other one must then learn of every change of the voters, so each is joint. */
+  allowsTakeover: () => boolean = () => false;
 
   constructor(config: RaftConfig) {
     const raft = new Raft(config);
@@ -150,6 +152,11 @@ export class RawNode extends CoreNode<Message> {
     if (this.#raft.role !== 'leader') preCampaign(this.#raft);
   }
 
+  /** Makes one of two voters the only one. The caller must ensure that the other never does the same, and relies on no read lease. */
+  takeOver(): void {
+    takeOver(this.#raft);
+  }
+
   /** Appends an entry on the leader. Returns the entry's index, or the reason why it was rejected. */
   propose(data: Uint8Array, stampMs: number): number | Refusal {
     const raft = this.#raft;
@@ -168,7 +175,7 @@ export class RawNode extends CoreNode<Message> {
     if (raft.role !== 'leader') return 'not-leader';
     if (raft.transferee !== NO_MEMBER) return 'transferring';
     if (!raft.commitIsKnown || raft.confs.activeIndex > raft.commitIndex) return 'conf-change-pending';
-    const conf = applyConfChange(raft.conf, change.steps);
+    const conf = applyConfChange(raft.conf, change.steps, this.allowsTakeover() ? 0 : 1);
     const data = conf === null ? null : encodeConfEntry({ change, conf });
     // Followers drop messages with an undecodable entry, so such an entry must never enter the log.
     if (data === null || decodeConfEntry(data) === null) return 'invalid';

@@ -16,12 +16,16 @@ export const soleVoter = (conf: ConfState): MemberId =>
 
 /**
  * Returns the configuration after a change. Adding or removing more than one voter creates a joint
- * configuration (paper §6); one voter is safe in a single step (thesis §4.1).
+ * configuration (paper §6); one voter is safe in a single step (thesis §4.1), unless `singleStepMax` is 0.
  *
  * Returns null for an invalid change: no steps outside a joint configuration, any step inside one, no voter
  * left, or the removal of an unknown member.
  */
-export function applyConfChange(conf: ConfState, steps: readonly ConfChangeStep[]): ConfState | null {
+export function applyConfChange(
+  conf: ConfState,
+  steps: readonly ConfChangeStep[],
+  singleStepMax: 0 | 1 = 1,
+): ConfState | null {
   if (isJoint(conf)) return steps.length === 0 ? leaveJoint(conf) : null;
   if (steps.length === 0) return null;
   const voters = new Set(conf.voters);
@@ -35,7 +39,7 @@ export function applyConfChange(conf: ConfState, steps: readonly ConfChangeStep[
   if (voters.size === 0) return null;
   const changed = conf.voters.filter((voter) => !voters.has(voter)).length;
   const added = [...voters].filter((voter) => !conf.voters.includes(voter)).length;
-  if (changed + added <= 1) {
+  if (changed + added <= singleStepMax) {
     return { voters: sorted(voters), votersOutgoing: [], learners: sorted(learners), learnersNext: [] };
   }
   // A demoted voter keeps its vote in the old configuration until the joint configuration ends.

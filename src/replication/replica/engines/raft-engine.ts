@@ -1,3 +1,4 @@
+import { supports } from '../../../common/releases.ts';
 import { isRaftMessage, type PeerIdentity, type PeerMessage } from '../../net/transport.ts';
 import { soleVoter } from '../../raft/confchange/apply.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
@@ -13,6 +14,7 @@ import { handOver } from '../members/hand-over.ts';
 import { Joining } from '../members/joining.ts';
 import { foundingConf, membersOf, refusalOf, type Membership } from '../members/membership.ts';
 import { Moving } from '../members/moving.ts';
+import { Takeover } from '../members/takeover.ts';
 import { timelineOf, type LogPosition, type Timeline } from '../members/timeline.ts';
 import { VoteAssigner } from '../members/vote-assigner.ts';
 import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
@@ -32,6 +34,7 @@ export interface RaftParts extends EngineParts {
 export class RaftEngine implements ReplicaEngine {
   readonly node: RawNode;
   readonly histories: Histories;
+  readonly takeover: Takeover;
   readonly #parts: RaftParts;
   readonly #loop: Loop;
   readonly #founding: Founding;
@@ -62,7 +65,17 @@ export class RaftEngine implements ReplicaEngine {
       entryOf: (server) => parts.addressBook.entryOf(server),
       isThere: (member) => this.#moving.isThere(member),
     });
-    this.#votes = new VoteAssigner({ ...parts, logTimeMs, recorder: this.#recorder });
+    const takeover = (this.takeover = new Takeover({
+      ...parts,
+      recorder: this.#recorder,
+      clusterId: () => this.clusterId,
+      isSupported: () => supports(loop.release.current, 'witnesses'),
+      isFit: () => loop.damage.error === null && this.node.lostIndex === 0 && this.#succession.mayCampaign,
+      holdsVote: () => this.#voteHold.isActive,
+      schedule: loop.schedule,
+    }));
+    this.node.allowsTakeover = () => takeover.isPossible;
+    this.#votes = new VoteAssigner({ ...parts, logTimeMs, takeover, recorder: this.#recorder });
     this.#succession = new Succession(parts, loop.fitness);
     this.#voteHold = new VoteHold(parts.clock, (message) => {
       loop.schedule();
@@ -137,6 +150,7 @@ export class RaftEngine implements ReplicaEngine {
     this.#moving.tick();
     this.#joining.tick();
     this.#recorder.tick();
+    this.takeover.tick(nowMs);
     this.#votes.tick();
     if (this.#wasReplaced || !this.isReplaced) return;
     this.#wasReplaced = true;

@@ -75,10 +75,21 @@ export interface ServerEntry {
   readonly voting?: { readonly replicasMin: number };
 }
 
+/** See `members/witnesses.ts`. */
+export interface WitnessSet {
+  /** Increases with each record. A witness grants an epoch to one member. */
+  readonly epoch: number;
+  readonly ids: readonly string[];
+  /** The leader that has written the record. Exactly half of the witnesses suffice for it. */
+  readonly tieBreaker: MemberId;
+}
+
 /** Updates the entries of servers by id. A null entry is deleted. Since release 2. */
 export interface ServersRecord {
   readonly record: 'servers';
   readonly entries: Readonly<Record<string, ServerEntry | null>>;
+  /** Replaces the witnesses. Since release 7. */
+  readonly witnesses?: WitnessSet;
 }
 
 /** The records that the engine applies. */

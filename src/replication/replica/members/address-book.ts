@@ -1,14 +1,16 @@
 import { isLoopback } from '../../../base/loopback.ts';
 import { isSameEndpoints, type OwnAddress, type ServerEndpoints } from '../../net/server-address.ts';
-import { serverOf, type ConfState, type Entry, type MemberId } from '../../raft/types.ts';
+import { NO_MEMBER, serverOf, type ConfState, type Entry, type MemberId } from '../../raft/types.ts';
 import { namespaces, type StateStorage } from '../../store/store.ts';
-import { recordOf, type ServerEntry, type ServersRecord } from '../log/envelope.ts';
+import { recordOf, type ServerEntry, type ServersRecord, type WitnessSet } from '../log/envelope.ts';
 import { isLatest, membersOf } from './membership.ts';
 
 const PREFIX = `${namespaces.replica}member/`;
 /** The exclusive end of the `PREFIX` range: `0` is the character after the slash. */
 const END = `${namespaces.replica}member0`;
+const WITNESSES_KEY = `${namespaces.replica}witnesses`;
 
+const NO_WITNESSES: WitnessSet = { epoch: 0, ids: [], tieBreaker: NO_MEMBER };
 const NO_SERVERS: ReadonlyMap<number, ServerEndpoints> = new Map();
 
 /** The addresses in this server's configuration. */
@@ -46,6 +48,7 @@ export class AddressBook {
   #isLogged = false;
   /** See `replicasMin`. Null if no entry has `voting`. */
   #replicasMin: number | null = null;
+  #witnesses = NO_WITNESSES;
   /** Called when the set of servers or any of their addresses has changed. */
   onChange: () => void = () => undefined;
 
@@ -83,6 +86,10 @@ export class AddressBook {
   /** The highest `replicasMin` of the servers that have joined. */
   get replicasMin(): number {
     return this.#replicasMin ?? 0;
+  }
+
+  get witnesses(): WitnessSet {
+    return this.#witnesses;
   }
 
   /** The address that this server announces in handshakes. */
@@ -162,7 +169,11 @@ export class AddressBook {
     this.onChange();
   }
 
-  apply({ entries }: ServersRecord): void {
+  apply({ entries, witnesses }: ServersRecord): void {
+    if (witnesses !== undefined) {
+      this.#witnesses = witnesses;
+      this.#storage.put(WITNESSES_KEY, Buffer.from(JSON.stringify(witnesses), 'utf8'));
+    }
     for (const [id, entry] of Object.entries(entries)) {
       const server = Number(id);
       if (entry === null) this.#forget(server);
@@ -223,6 +234,11 @@ export class AddressBook {
   }
 
   #read(): void {
+    const witnesses = this.#storage.get(WITNESSES_KEY);
+    this.#witnesses =
+      witnesses === undefined
+        ? NO_WITNESSES
+        : (JSON.parse(Buffer.from(witnesses).toString('utf8')) as WitnessSet);
     this.#entries = new Map();
     for (const [key, value] of this.#storage.range({ start: PREFIX, end: END })) {
       const entry = JSON.parse(Buffer.from(value).toString('utf8')) as ServerEntry;

@@ -3,7 +3,7 @@ import type { Transport } from '../../net/transport.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
 import { serverOf, type ConfState, type MemberId } from '../../raft/types.ts';
 import { encodeRecord } from '../log/envelope.ts';
-import type { ServerEntry, ServersRecord } from '../log/envelope.ts';
+import type { ServerEntry, ServersRecord, WitnessSet } from '../log/envelope.ts';
 import type { AddressBook } from './address-book.ts';
 
 export interface AddressRecorderOptions {
@@ -71,9 +71,12 @@ export class AddressRecorder {
   }
 
   /** Appends a record with these entries. Only the leader calls this. */
-  write(entries: ServersRecord['entries']): void {
+  write(entries: ServersRecord['entries'], witnesses?: WitnessSet): void {
     const { node, logTimeMs } = this.#options;
-    const index = node.propose(encodeRecord({ record: 'servers', entries }), logTimeMs());
+    const index = node.propose(
+      encodeRecord({ record: 'servers', entries, ...(witnesses && { witnesses }) }),
+      logTimeMs(),
+    );
     if (typeof index === 'number') this.#written = { index, term: node.term };
   }
 

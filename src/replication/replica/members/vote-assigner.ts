@@ -8,7 +8,13 @@ import type { AddressRecorder } from './address-recorder.ts';
 import { handOver } from './hand-over.ts';
 import { keepsUp } from './joining.ts';
 import { isLaterIncarnation, membersOf } from './membership.ts';
-import { decideVotes, REMOVE_AFTER_MS, type ObservedMember, type VoteDecision } from './vote-policy.ts';
+import {
+  decideVotes,
+  REMOVE_AFTER_MS,
+  type ObservedMember,
+  type VoteDecision,
+  type Witnessing,
+} from './vote-policy.ts';
 
 const DECIDE_EVERY_MS = 50;
 /** Writes wait during a leadership transfer, so one that fails is not repeated at once. */
@@ -31,6 +37,7 @@ export interface VoteAssignerOptions {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly logger: Logger;
   readonly logTimeMs: () => number;
+  readonly takeover: { readonly witnessing: Witnessing };
 }
 
 /** On the leader: observes the members, and carries out the decisions of `vote-policy.ts`. */
@@ -70,7 +77,13 @@ export class VoteAssigner {
     const isChanging = conf.votersOutgoing.length > 0 || node.confStateAt(node.appliedIndex) !== conf;
     if (isChanging || recorder.isInFlight) return;
     const preferred = nowMs < (this.#preferred?.untilMs ?? 0) ? this.#preferred?.member : null;
-    const decision = decideVotes(members, node.id, addressBook.replicasMin, preferred);
+    const decision = decideVotes(
+      members,
+      node.id,
+      addressBook.replicasMin,
+      preferred,
+      this.#options.takeover.witnessing,
+    );
     if (decision === null) this.#forgetAbsent(conf, nowMs);
     else this.#carryOut(decision, nowMs);
   }

@@ -1,6 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decideVotes, DOWN_AFTER_MS, REMOVE_AFTER_MS, type ObservedMember } from './vote-policy.ts';
+import {
+  decideVotes,
+  DOWN_AFTER_MS,
+  REMOVE_AFTER_MS,
+  type ObservedMember,
+  type Witnessing,
+} from './vote-policy.ts';
 
 const TRAITS: Readonly<Record<string, Partial<ObservedMember>>> = {
   V: { isVoter: true },
@@ -15,7 +21,12 @@ const TRAITS: Readonly<Record<string, Partial<ObservedMember>>> = {
 };
 
 /** Each word is a voter or a spare with its traits. The first one leads. */
-function decide(cluster: string, replicasMin = 0, preferred: number | null = null): string {
+function decide(
+  cluster: string,
+  replicasMin = 0,
+  preferred: number | null = null,
+  witnessing: Witnessing = 'none',
+): string {
   const members = cluster.split(' ').map((word, member): ObservedMember => {
     const healthy = {
       isVoter: false,
@@ -27,7 +38,7 @@ function decide(cluster: string, replicasMin = 0, preferred: number | null = nul
     };
     return Object.assign({ member, ...healthy }, ...word.split(':').map((trait) => TRAITS[trait]));
   });
-  const decision = decideVotes(members, 0, replicasMin, preferred);
+  const decision = decideVotes(members, 0, replicasMin, preferred, witnessing);
   if (decision === null) return '';
   if (decision.kind === 'hand-over') return `hand-over ${decision.successors.join()}`;
   return decision.steps.map(({ type, member }) => `${type} ${member}`).join(', ');
@@ -80,6 +91,23 @@ test('a leader hands over before it gives up its vote, if another voter can lead
     ['V:copy V V', ''],
     ['V:copy S', 'add-voter 1, add-learner 0'],
   ));
+
+test('witnesses give a single replica a vote, until one of the two stops or the witnesses are gone', () => {
+  for (const [cluster, witnessing, decision, replicasMin] of [
+    ['V S', 'present', 'add-voter 1'],
+    ['V S:copy', 'present', ''],
+    ['V V S', 'present', 'add-voter 2'],
+    ['V V:copy', 'present', 'add-learner 1'],
+    ['V:copy V', 'present', 'hand-over 1'],
+    ['V:copy V:copy', 'present', ''],
+    ['V V:copy', 'none', ''],
+    ['V S', 'gone', ''],
+    ['V V', 'gone', 'add-learner 1'],
+    ['V V', 'gone', '', 1],
+    ['V V:fixed', 'gone', ''],
+  ] as const)
+    assert.equal(decide(cluster, replicasMin, null, witnessing), decision, `${cluster} with ${witnessing}`);
+});
 
 test('no change leaves the voters without a quorum that has caught up', () =>
   check(

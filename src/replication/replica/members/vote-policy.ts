@@ -22,15 +22,18 @@ export interface ObservedMember {
   readonly at: ServerEndpoints | null;
 }
 
+/** Whether witnesses can let one of two voters continue alone. They are `gone` if they are recorded, but no longer in contact. */
+export type Witnessing = 'none' | 'present' | 'gone';
+
 export type VoteDecision =
   | { readonly kind: 'change'; readonly steps: readonly ConfChangeStep[] }
   /** The leader must give up its vote, which one of these voters can arrange without an interruption. */
   | { readonly kind: 'hand-over'; readonly successors: readonly MemberId[] };
 
-/** The number of voters for this many available servers. Two voters fail twice as often as one, so they need `replicasMin`. */
-export function voterCount(servers: number, replicasMin: number): number {
+/** The number of voters for this many available servers. Two voters fail twice as often as one, so they need `replicasMin` or witnesses. */
+export function voterCount(servers: number, replicasMin: number, hasWitnesses = false): number {
   const count = Math.min(servers, Math.max(3, 2 * replicasMin + 1));
-  return count % 2 === 1 || (count === 2 && replicasMin > 0) ? count : count - 1;
+  return count % 2 === 1 || (count === 2 && (replicasMin > 0 || hasWitnesses)) ? count : count - 1;
 }
 
 const isDown = ({ silentMs }: ObservedMember): boolean => silentMs >= DOWN_AFTER_MS;
@@ -46,13 +49,16 @@ export function decideVotes(
   leader: MemberId,
   replicasMin: number,
   preferred: MemberId | null = null,
+  witnessing: Witnessing = 'none',
 ): VoteDecision | null {
   const voters = members.filter(({ isVoter }) => isVoter);
   const spares = members.filter((each) => !each.isVoter && each.isManaged && each.isEligible && each.isReady);
+  const wanted = voterCount(voters.length + spares.length, replicasMin, witnessing === 'present');
   const candidate = spares.find(({ member }) => member === preferred);
   return (
     replacement(voters, candidate ?? spares[0], leader) ??
-    promotion(voters, spares, replicasMin) ??
+    promotion(voters, spares, wanted) ??
+    demotion(voters, leader, witnessing, replicasMin) ??
     exchange(voters, candidate, leader) ??
     (hasQuorum(voters) ? removal(members) : null)
   );
@@ -94,12 +100,28 @@ function exchange(
 function promotion(
   voters: readonly ObservedMember[],
   spares: readonly ObservedMember[],
-  replicasMin: number,
+  wanted: number,
 ): VoteDecision | null {
-  const missing = voterCount(voters.length + spares.length, replicasMin) - voters.length;
-  const promoted = spares.slice(0, Math.max(0, missing));
+  const promoted = spares.slice(0, Math.max(0, wanted - voters.length));
   if (promoted.length === 0 || !hasQuorum([...voters, ...promoted])) return null;
   return { kind: 'change', steps: promoted.map((spare) => step('add-voter', spare)) };
+}
+
+/** One of two voters gives up the vote that it has because of the witnesses: when it stops, or when they are gone. */
+function demotion(
+  voters: readonly ObservedMember[],
+  leader: MemberId,
+  witnessing: Witnessing,
+  replicasMin: number,
+): VoteDecision | null {
+  const own = voters.find(({ member }) => member === leader);
+  const other = voters.find(({ member }) => member !== leader);
+  if (witnessing === 'none' || voters.length !== 2 || own === undefined || other?.isReady !== true)
+    return null;
+  if (!own.isManaged || !other.isManaged) return null;
+  if (!own.isEligible && other.isEligible) return { kind: 'hand-over', successors: [other.member] };
+  const isLeaving = (own.isEligible && !other.isEligible) || (witnessing === 'gone' && replicasMin === 0);
+  return isLeaving ? { kind: 'change', steps: [step('add-learner', other)] } : null;
 }
 
 /** A container that has lost its data returns at the same address under a new id. */
