@@ -5,6 +5,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { ReasonLog } from '../../base/reason-log.ts';
 import { pause } from '../../base/retry.ts';
 import type { RedisSocket } from '../../migration/redis/redis-socket.ts';
+import type { WitnessReply } from '../../replication/replica/members/witnesses.ts';
 import type { Endpoint } from '../../server/protocols/redis/cluster-view.ts';
 import { nameOf } from '../../server/protocols/redis/sentinel/addresses.ts';
 import { SentinelEvent, type Subject } from '../../server/protocols/redis/sentinel/events.ts';
@@ -24,6 +25,8 @@ import type { GroupConfig } from './config.ts';
 import { identityIn, type GroupHint } from './hints.ts';
 import { Link, type Dial } from './link.ts';
 import { Probe } from './probe.ts';
+import { whyNoFailover } from './tolerance.ts';
+import type { Witness } from './witness.ts';
 
 const PROBE_EVERY_MS = 500;
 /** For this long after the master has failed, the servers are probed at every tick. */
@@ -39,6 +42,7 @@ export const FORGET_MS = 60_000;
 export interface GroupContext {
   readonly dial: Dial;
   readonly logger: Logger;
+  readonly witness: Witness;
   /** The name of this Sentinel's connections. */
   readonly clientName: string;
   readonly announcesHostnames: boolean;
@@ -62,6 +66,11 @@ function adviceFor({ kind, message }: Failure): string {
     return '; check sentinel auth-pass and auth-user';
   return message.startsWith('NOPERM') ? '; the user of sentinel auth-user needs this command' : '';
 }
+
+const refusalOf = (address: string, { kind, message }: Failure): string =>
+  kind === 'reply'
+    ? `This Sentinel cannot take part in a failover, because ${address} refuses SLAVEOF: ${message}${message.startsWith('NOPERM') ? '; the user of sentinel auth-user needs SLAVEOF and CLIENT KILL' : ''}`
+    : '';
 
 const isVacant = ({ report, isRefused }: Probe): boolean => report === null && !isRefused;
 
@@ -127,6 +136,22 @@ export class Group {
     if (members.length > 0) reasons.unshift(`no master is known to ${addresses.join(', ')}`);
     const start = members.length > 0 ? 'The cluster has no leader' : 'This Sentinel cannot see the cluster';
     return `${start}: ${reasons.join('. ') || 'no server has responded yet'}`;
+  }
+
+  /** Why the cluster would not survive the failure of its master, or an empty string. Real Sentinels decide that for Redis. */
+  get whyNoFailover(): string {
+    const members = this.#choice.members.filter(({ report }) => report.hasOthers);
+    const replies = new Map<string, WitnessReply>();
+    let refusal = '';
+    for (const { address } of members) {
+      const outcome = this.#probes.get(address)?.witnessed ?? null;
+      if (outcome !== null && 'kind' in outcome) refusal ||= refusalOf(address, outcome);
+      else if (outcome !== null) replies.set(address, outcome);
+    }
+    // Three voters need no witness, so their INFO suffices.
+    const voters = members.filter(({ report }) => report.priority !== 0).length;
+    if (members.length === 0 || (voters >= 3 && replies.size < members.length)) return '';
+    return refusal || whyNoFailover(replies);
   }
 
   get isMasterDown(): boolean {
@@ -260,6 +285,10 @@ export class Group {
       failure === null ? '' : `cannot ask ${address} for its role: ${failure.message}${adviceFor(failure)}`,
     );
     this.#update();
+    const isVisited = ({ address: each, report }: Observation): boolean =>
+      each === address && report.hasOthers;
+    if (this.#choice.members.some(isVisited))
+      await probe.visit(this.#context.witness, this.command('slaveof'));
   }
 
   /** Some deployments give no server a `replicaof`, and rely on this. A kvraft server obeys only if it has no data. */

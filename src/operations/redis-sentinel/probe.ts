@@ -1,9 +1,15 @@
 /** Asks the server at one address for its role, again and again. */
 import { nodeClock } from '../../base/node-clock.ts';
+import type { WitnessReply } from '../../replication/replica/members/witnesses.ts';
 import type { Endpoint } from '../../server/protocols/redis/cluster-view.ts';
+import { WITNESS_HOST } from '../../server/protocols/redis/replication.ts';
 import { failureOf, type Failure } from '../redis-server/outgoing.ts';
 import type { Link } from './link.ts';
 import { parseReport, type Report } from './report.ts';
+import type { Witness } from './witness.ts';
+
+/** A refusal lasts, and counts as an error on the server. */
+const REFUSED_EVERY_MS = 2_000;
 
 /** Times are monotonic. */
 export class Probe {
@@ -18,6 +24,9 @@ export class Probe {
   failure: Failure | null = null;
   /** The time of the last report, or else of the first request. */
   seenMs = nodeClock.monotonicMs();
+  /** The server's last reply to this Sentinel as a witness, or why there was none. Null before the first. */
+  witnessed: WitnessReply | Failure | null = null;
+  #visitAtMs = 0;
   /** When the last request was sent. */
   #askedMs = -Infinity;
   #isAsking = false;
@@ -65,6 +74,23 @@ export class Probe {
       this.failure = failureOf(error);
     }
     this.#isAsking = false;
+  }
+
+  /** `slaveof` is the server's name for SLAVEOF. */
+  async visit(witness: Witness, slaveof: string): Promise<void> {
+    if (nodeClock.monotonicMs() < this.#visitAtMs) return;
+    this.#visitAtMs = Infinity;
+    const clusterId =
+      this.witnessed !== null && 'clusterId' in this.witnessed ? this.witnessed.clusterId : '';
+    const outcome = await witness
+      .visit(clusterId, async (report) => {
+        const [reply] = await this.link.ask([[slaveof, WITNESS_HOST, JSON.stringify(report)]]);
+        return JSON.parse(reply as string) as WitnessReply;
+      })
+      .catch(failureOf);
+    this.witnessed = outcome;
+    this.#visitAtMs =
+      'kind' in outcome && outcome.kind === 'reply' ? nodeClock.monotonicMs() + REFUSED_EVERY_MS : 0;
   }
 
   close(): void {

@@ -1,4 +1,4 @@
-/** The state of a Sentinel: its groups and its clients. It reports what the servers say, and decides nothing. */
+/** The state of a Sentinel: its groups and its clients. It reports what the servers say, and is the witness of those with two voters. */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
@@ -12,6 +12,7 @@ import { HintFile, type GroupHint } from './hints.ts';
 import { dialer } from './link.ts';
 import { Peers, type PeerContext } from './peers.ts';
 import { Scripts } from './scripts.ts';
+import { Witness, type WitnessStore } from './witness.ts';
 
 const TICK_MS = 100;
 
@@ -39,7 +40,7 @@ export class Sentinel {
   readonly #hints: HintFile;
   readonly #ticks: NodeJS.Timeout;
 
-  constructor(config: SentinelConfig, logger: Logger) {
+  constructor(config: SentinelConfig, logger: Logger, grants: WitnessStore | null) {
     const { port, tls, directory, password } = config.process;
     this.config = config;
     this.logger = logger;
@@ -52,6 +53,8 @@ export class Sentinel {
       config.announced.port || (config.process.replication.usesTls && tls.port) || port || tls.port;
     this.#context = {
       ...{ dial: dialer(config, logger), logger, announcesHostnames: config.announcesHostnames },
+      // The configuration can fix the other id, which would then outlast the grants.
+      witness: new Witness(grants, () => randomBytes(8).toString('hex')),
       clientName: `sentinel-${this.id.slice(0, 8)}`,
       own: { host: config.announced.host, port: ownPort, id: this.id },
       login: config.login.password === '' ? { username: '', password } : config.login,

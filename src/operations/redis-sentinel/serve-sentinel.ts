@@ -18,6 +18,7 @@ import { Client } from './client.ts';
 import type { SentinelConfig } from './config.ts';
 import { dispatcher } from './dispatch.ts';
 import { Sentinel } from './sentinel.ts';
+import { openWitnessStore } from './witness-store.ts';
 
 const FIRST_PROBES_MS_MAX = 1_000;
 const KEEP_ALIVE_MS = 60_000;
@@ -97,12 +98,13 @@ async function listen(sentinel: Sentinel): Promise<Server[]> {
 }
 
 export async function startSentinel(config: SentinelConfig, logger: Logger) {
-  const { bind, port, tls, warnings, isSupervised } = config.process;
+  const { bind, port, tls, directory, warnings, isSupervised } = config.process;
   checkEnvironment(process.env, { isOpen: isOpen(config), isSupervised });
   if (config.ignored.size > 0)
     logger.info({}, `ignoring directives that do not apply to kvraft: ${[...config.ignored].join(' ')}`);
   for (const warning of warnings.values()) logger.warn({}, warning);
-  const sentinel = new Sentinel(config, logger);
+  const grants = await openWitnessStore(resolve(directory, `kvraft-sentinel-${port || tls.port}`), logger);
+  const sentinel = new Sentinel(config, logger, grants);
   const shutdown = new Promise<string>((resolve) => (sentinel.onShutdown = () => resolve('SHUTDOWN')));
   const stop = async (servers: readonly Server[]): Promise<void> => {
     sentinel.stop();

@@ -29,7 +29,7 @@ const topologyOf = ({ group, peers }: Monitored): Topology => ({
     return group.isMasterForeign;
   },
   get problem() {
-    return group.hasMaster ? '' : encodeUtf8(group.whyNoMaster.replace(/\s+/g, ' '));
+    return encodeUtf8((group.hasMaster ? group.whyNoFailover : group.whyNoMaster).replace(/\s+/g, ' '));
   },
   master() {
     const server = serverOf(group.master, group.masterProbe, group.isMasterDown);

@@ -1,5 +1,6 @@
 /** What a joiner needs from its server. */
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
+import type { WitnessReply, WitnessReport } from '../../replication/replica/members/witnesses.ts';
 import type { ServerAt } from '../peers/directory.ts';
 import type { Local, Standing } from './joiner/standing.ts';
 
@@ -15,4 +16,6 @@ export interface Announcing {
   announce(endpoints: ServerEndpoints): void;
   /** Replaces the addresses that the server tries in addition to those that it knows. */
   suggest(addresses: readonly ServerAt[]): void;
+  /** See `Takeover.hear`. */
+  hearWitness(report: WitnessReport, isWilling: boolean): WitnessReply;
 }

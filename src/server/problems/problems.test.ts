@@ -568,6 +568,10 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       /^notice \[\] the cluster tolerates no failure of server 0,.* => start a third server/,
     ],
     [assigned([0, 1], {}, {}), /no failure of server 0 or 1/],
+    [
+      assigned([0, 1], ...[3, 1].map((usable) => ({ sentinels: { recorded: 3, usable, needed: 2 } }))),
+      /server 1 cannot continue alone, because it has 1 of the 3 recorded Sentinels, and needs 2/,
+    ],
   ],
   'setting-ignored': [
     [cluster({}, { ignoredSettings: ['ignoring a'] }), /^notice \[1\] server 1: ignoring a/],

@@ -562,6 +562,12 @@ export class Server implements OpenServer {
     this.#directory.suggest(addresses);
   }
 
+  hearWitness(
+    ...[report, isWilling]: Parameters<Announcing['hearWitness']>
+  ): ReturnType<Announcing['hearWitness']> {
+    return this.#raft.replica.engine.takeover.hear(report, isWilling && !this.#isStopping);
+  }
+
   redisHost(): RedisHost {
     return redisHost({ ...this.#open, service: this.#service, clock: this.#clock });
   }

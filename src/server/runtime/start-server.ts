@@ -65,6 +65,7 @@ const delegate = (
   history: () => current().history(),
   candidates: () => current().candidates(),
   suggest: (addresses) => current().suggest(addresses),
+  hearWitness: (report, isWilling) => current().hearWitness(report, isWilling),
   memory: current().memory,
   get version() {
     return current().version;

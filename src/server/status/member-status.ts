@@ -5,6 +5,7 @@ import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { RefusedClone } from '../../replication/net/clone-check.ts';
 import { excludes, type Verdict } from '../../replication/replica/integrity/verdicts.ts';
 import type { ServerEntry } from '../../replication/replica/log/envelope.ts';
+import type { WitnessCount } from '../../replication/replica/members/witnesses.ts';
 import type { ConnectionUsage } from '../listeners/tls-usage.ts';
 
 /** A server's place in replication. Indexes refer to log entries, and ids are those in the configuration. */
@@ -23,6 +24,8 @@ export interface ReplicationFields {
   readonly learners: readonly number[];
   /** The ids of all members, including earlier incarnations of rebuilt servers: 65536 × generation + server id. */
   readonly members: readonly number[];
+  /** Present if this is one of two voters, which can continue alone with a grant of `needed` Sentinels. */
+  readonly sentinels?: WitnessCount;
   /** The other servers to which this one has a connection. Absent before version 0.5.0. */
   readonly connectedServers?: readonly number[];
   /**

@@ -52,6 +52,28 @@ function unfitVoters(servers: readonly MemberRow<Status>[]): number[] {
   );
 }
 
+/** Whether one of two voters would get no grant to continue alone. */
+export const lacksSentinels = ({ sentinels }: ReplicationFields): boolean =>
+  sentinels !== undefined && sentinels.usable < sentinels.needed;
+
+/** For two voters, of which the Sentinels can let one continue alone. */
+function describePair(servers: readonly MemberRow<Status>[], recorded: number): string {
+  const voters = newestFirst(servers).filter(({ id }) => votersNow(servers).includes(id));
+  const sentinels = recorded === 1 ? '1 Sentinel' : `${recorded} Sentinels`;
+  const unfit = unfitVoters(servers);
+  const unable = voters.filter(
+    (each) => each.sentinels === undefined || lacksSentinels(each) || unfit.includes(each.id),
+  );
+  const [first] = voters;
+  if (voters.length === 1 && first?.sentinels !== undefined) {
+    const { usable, needed } = first.sentinels;
+    return `1 of 2 voters is up, and needs ${needed} of ${sentinels} to continue alone: it has ${usable}`;
+  }
+  const start = `the cluster has 2 voters and ${sentinels}`;
+  if (unable.length === 0) return `${start}, and tolerates the failure of either server`;
+  return `${start}, but server ${unable.map(({ id }) => id).join(' and server ')} could not continue alone`;
+}
+
 /** Describes the current fault tolerance of the cluster. */
 export function describeCurrentTolerance(
   servers: readonly MemberRow<Status>[],
@@ -60,6 +82,8 @@ export function describeCurrentTolerance(
   const [newest] = newestFirst(servers);
   if (newest === undefined) return 'no server is responding';
   const running = votersNow(servers).length;
+  if (newest.voters.length === 2 && newest.sentinels !== undefined && running > 0)
+    return describePair(servers, newest.sentinels.recorded);
   const unfit = unfitVoters(servers).length;
   const spare = running - (engine === 'raft' ? majorityOf(newest.voters.length) : 1);
   if (unfit > 0 && spare > 0)

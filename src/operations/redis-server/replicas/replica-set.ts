@@ -1,9 +1,11 @@
 /** Connects the joiner and the role of one run to its Redis ports (docs/adr/0083-replicaof-joins-a-cluster.md). */
 import { withoutMapping } from '../../../base/loopback.ts';
+import { orNull } from '../../../base/or-null.ts';
 import { poll } from '../../../base/retry.ts';
 import { invalid } from '../../../common/errors.ts';
 import { hashesOf } from '../../../common/password-hash.ts';
 import { supports } from '../../../common/releases.ts';
+import { parseWitnessReport } from '../../../replication/replica/members/witnesses.ts';
 import type { MemberParts } from '../../../server/members/replicaof/local-member.ts';
 import { parseRequest } from '../../../server/members/replicaof/messages.ts';
 import { ReplicaSource } from '../../../server/members/replicaof/replica-source.ts';
@@ -60,7 +62,7 @@ export class ReplicaSet implements Replication {
     this.#parts = parts;
     const isOpen = (): boolean => needsNoPassword(configured, server.access);
     const source = (this.#source = new ReplicaSource({ ...parts, isOpen, settings: () => this.settings }));
-    this.role = new ServerRole({ ...parts, source, hasSentinels: () => server.redisHost().hasSentinels() });
+    this.role = new ServerRole({ ...parts, source, hasSentinels: () => this.#hasSentinels });
     this.#shared = new SharedConfig({ ...parts, member: source.member, role: this.role });
     this.delay = new Promise((resolve) => {
       source.onChange = () => {
@@ -154,6 +156,18 @@ export class ReplicaSet implements Replication {
     throw invalid(obstacle);
   }
 
+  answerWitness(text: string): string {
+    const report = parseWitnessReport(orNull(() => JSON.parse(text) as unknown));
+    if (report === null) throw invalid('this version of kvraft does not know the report');
+    return JSON.stringify(this.#source.hearWitness(report));
+  }
+
+  /** After a failover, the Sentinels have yet to subscribe at the new master. */
+  get #hasSentinels(): boolean {
+    const { server } = this.#parts;
+    return server.redisHost().hasSentinels() || server.local().hasWitnesses === true;
+  }
+
   #obstacleTo({ isEncrypted }: Contact): string {
     if (!supports(this.#parts.server.release, 'assignedVotes'))
       return 'its upgrade is incomplete: run kvraft upgrade --finish there';
@@ -170,12 +184,11 @@ export class ReplicaSet implements Replication {
 
   /** `configure` gives the cluster this server's users and settings. It is null if they are applied already. */
   start(configure: (() => Promise<void>) | null): void {
-    const { server, clock } = this.#parts;
+    const { clock } = this.#parts;
     const { member } = this.#source;
     const repeat = (delayMs: number, isDone: () => Promise<boolean>): void =>
       void poll(isDone, { delayMs, clock, signal: this.#ended.signal, ref: false }).catch(() => undefined);
-    const isWanted = (): boolean =>
-      this.role.isPrimary && this.refusal === '' && !server.redisHost().hasSentinels();
+    const isWanted = (): boolean => this.role.isPrimary && this.refusal === '' && !this.#hasSentinels;
     const leadership = new LeadershipReturn(member, isWanted);
     this.#source.start();
     this.#source.contacts.onPrimary = (settings) => this.#shared.compareWith(settings);
@@ -187,16 +200,21 @@ export class ReplicaSet implements Replication {
     });
   }
 
-  /** Before a stop, a voter gives its vote to a spare. A sole voter keeps it, because it is the server that the operator protects. */
+  /**
+   * Before a stop, a voter gives its vote to a spare, or with Sentinels to the only other voter. Without them, a sole voter keeps it,
+   * because it is the server that the operator protects.
+   */
   async handOverVote(): Promise<void> {
     const { member } = this.#source;
     const isDone = async (): Promise<boolean> => {
-      const { electorates, connected, entries, hasLeader, serverId } = member.local;
-      const [voters = []] = electorates;
-      const hasSpare = entries.some(
-        ({ id, copy }) => copy !== true && connected.includes(id) && !voters.includes(id),
+      const { electorates, connected, entries, hasLeader, hasWitnesses, serverId } = member.local;
+      const voters = [...new Set(electorates.flat())];
+      const isPair = hasWitnesses === true && voters.length <= 2;
+      const hasHeir = entries.some(
+        ({ id, copy }) =>
+          copy !== true && connected.includes(id) && (isPair ? id !== serverId : !voters.includes(id)),
       );
-      if (voters.length === 1 || !voters.includes(serverId) || !hasSpare) return true;
+      if ((voters.length === 1 && !isPair) || !voters.includes(serverId) || !hasHeir) return true;
       member.isStopping = true;
       if (hasLeader === true) await member.enlist().catch(() => false);
       return false;

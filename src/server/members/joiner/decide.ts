@@ -226,8 +226,10 @@ function whenVolumesAreLost(
   // Two caches without a leader would otherwise yield to each other.
   const yields = isCache && (rival?.hasLeader === true || own.clusterId < (rival?.clusterId ?? ''));
   if (rival !== undefined) return yields ? rebuild('cache', rival) : refuse('other-cluster', rival);
-  // Each of two voters has every acknowledged write, and no third server can have got a vote without both.
-  const hasAllWrites = others.length === 1 && own.electorates.every((voters) => voters.length === 2);
+  // Each of two voters has every acknowledged write, and no third server can have got a vote without both. But witnesses can have
+  // let the lost one continue alone, so only their grant is a proof then.
+  const isPair = others.length === 1 && own.electorates.every((voters) => voters.length === 2);
+  const hasAllWrites = isPair && own.hasWitnesses !== true;
   const isHarmless = isCache || hasAllWrites || (isEmpty(own) && fellows.length === 0);
   if (found.length < missing.length || !isHarmless) return refuse('lost-majority');
   return fellows.every((other) => outranks(own, other)) ? { step: 'found' } : null;

@@ -52,6 +52,7 @@ export function localOf(
     hasLeader: replica.leaderServer() !== null,
     hasSoleVoter: soleVoter(conf) !== NO_MEMBER,
     isLeader: replica.isLeader,
+    hasWitnesses: replica.engine.takeover.hasWitnesses,
     lastWrite: changedTerm == null ? logEnd : { term: changedTerm, index: changedIndex },
     electorates: [conf.voters, conf.votersOutgoing].flatMap((each) =>
       each.length > 0 ? [each.map(serverOf)] : [],

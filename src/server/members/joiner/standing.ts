@@ -87,6 +87,8 @@ export interface Local
   readonly doubt: 'superseded' | 'diverged' | null;
   /** Whether its log lacks entries that it has acknowledged, so that it no longer takes part. */
   readonly isStale?: boolean;
+  /** Whether witnesses can let one of two voters continue alone. */
+  readonly hasWitnesses?: boolean;
   /** Whether Redis has changed its files, which can then have writes that the cluster lacks. */
   readonly hasChangedFiles?: boolean;
 }

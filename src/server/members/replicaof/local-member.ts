@@ -158,10 +158,16 @@ export class LocalMember {
 
   /** After a recovery, a replica has the only vote. The primary is the server that the operator protects, so it gets that back. */
   get #returnsVote(): boolean {
-    const { electorates, members, connected } = this.parts.server.local();
+    const { electorates, members, connected, hasWitnesses } = this.parts.server.local();
     const { serverId, met } = this.record;
     const isAlone = electorates[0]?.join() === String(serverId) && members.length === 2;
-    return isAlone && this.hasMetPrimary && met !== undefined && connected.includes(met.serverId);
+    return (
+      isAlone &&
+      hasWitnesses !== true &&
+      this.hasMetPrimary &&
+      met !== undefined &&
+      connected.includes(met.serverId)
+    );
   }
 
   /** Makes one attempt to bring its entry in the cluster up to date. Returns whether it is. */

@@ -2,6 +2,7 @@
 import type { Timer } from '../../../base/clock.ts';
 import { invalid, messageOf } from '../../../common/errors.ts';
 import { addressText } from '../../../replication/net/tcp-sockets.ts';
+import type { WitnessReply, WitnessReport } from '../../../replication/replica/members/witnesses.ts';
 import type { Endpoint } from '../../protocols/redis/cluster-view.ts';
 import {
   LOADING_CLUSTER,
@@ -108,6 +109,18 @@ export class ReplicaSource implements Source {
   /** Whether the server keeps data that it does not serve. */
   get isRefusing(): boolean {
     return this.#decision.step === 'refuse';
+  }
+
+  /** Answers a Sentinel. Its grant settles only a conflict that comes from the lack of a leader. Throws `INVALID_ARGUMENT`. */
+  hearWitness(report: WitnessReport): WitnessReply {
+    const { member } = this;
+    if (member.isOver || this.#isSuspended) throw invalid('it is restarting');
+    const decision = this.#decision;
+    const wouldServe =
+      decision.step === 'stay' ||
+      (decision.step === 'refuse' && ['lost-majority', 'other-cluster'].includes(decision.conflict));
+    const isWilling = wouldServe && member.record.stage === 'member' && !member.isStopping;
+    return this.#parts.server.hearWitness(report, isWilling && this.#files.difference === '');
   }
 
   /** Describes what `kvraft settle` would do. If the request names that conflict, it also begins to do it. */

@@ -4,6 +4,9 @@ import type { AclUser } from './acl/acl-user.ts';
 /** The option of REPLCONF with which one server contacts another. Its value and the reply are JSON. */
 export const CONTACT_OPTION = 'kvraft';
 
+/** In the place of the host in SLAVEOF, this marks a Sentinel's report as a witness. The port and the reply are JSON. */
+export const WITNESS_HOST = 'kvraft:witness';
+
 /** The errors for the commands of a server that does not have its data yet. */
 export const LOADING_FILES = 'LOADING kvraft is loading the dataset';
 export const LOADING_CLUSTER = 'LOADING kvraft is receiving the data of its cluster';
@@ -136,4 +139,6 @@ export interface Replication {
   settle(request: SettleRequest): Promise<Settlement>;
   /** Answers the request of another server. Rejects with a `KvraftError`. */
   answer(request: string, contact: Contact): Promise<string>;
+  /** Answers the report of a Sentinel. Throws a `KvraftError`. */
+  answerWitness(report: string): string;
 }

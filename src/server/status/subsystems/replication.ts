@@ -3,8 +3,18 @@ import type { Task } from '../../../common/background-tasks.ts';
 import { CLOSED_AT_HELLO } from '../../../replication/net/tcp-sockets.ts';
 import { serverOf, type MemberId } from '../../../replication/raft/types.ts';
 import { REMOVE_AFTER_MS } from '../../../replication/replica/members/vote-policy.ts';
+import { isRaft } from '../../../replication/replica/open/open-replica.ts';
 import { halfRestored } from '../../../state/backup/restore.ts';
-import { idsOf, listed, perCluster, perServer, secondsText, type Facts, type Rule } from '../facts.ts';
+import {
+  idsOf,
+  listed,
+  perCluster,
+  perServer,
+  secondsText,
+  type Facts,
+  type Finding,
+  type Rule,
+} from '../facts.ts';
 import { describeLag } from '../lag.ts';
 import {
   isEarlierCopy,
@@ -14,7 +24,7 @@ import {
   unreachableLeader,
   type ReplicationFields,
 } from '../member-status.ts';
-import { describeCurrentTolerance, majorityOf, votersNow } from '../resilience.ts';
+import { describeCurrentTolerance, lacksSentinels, majorityOf, votersNow } from '../resilience.ts';
 import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 import { isOfSecureCluster, type SecureFields } from './access.ts';
 import { isRestoring } from './backup.ts';
@@ -41,6 +51,10 @@ export const fields: Fields<ReplicationFields> = {
   voters: { read: (_, current) => current.voters, othersSee: all },
   learners: { read: (_, current) => current.learners, othersSee: all },
   members: { read: (_, current) => current.members, othersSee: all },
+  sentinels: {
+    read: ({ replica }) => (isRaft(replica) ? (replica.engine.takeover.count ?? undefined) : undefined),
+    othersSee: all,
+  },
   connectedServers: {
     read: ({ directory, transport }) => idsOf(directory.servers).filter((id) => transport.connected(id)),
     othersSee: all,
@@ -158,6 +172,17 @@ function replacementOf(server: number, { newest, running, command }: Facts<Statu
     ? command(`member replace ${server} <host>`)
     : `\`kvraft member move ${server} <host>\``;
   return `if its machine is gone, replace it with ${replace}`;
+}
+
+/** For two voters that have recorded their Sentinels. */
+function sentinelFinding(running: readonly Status[]): Omit<Finding, 'servers'> | null {
+  const server = running.find(lacksSentinels);
+  if (server?.sentinels === undefined) return null;
+  const { usable, recorded, needed } = server.sentinels;
+  return {
+    summary: `server ${server.id} cannot continue alone, because it has ${usable} of the ${recorded} recorded Sentinels, and needs ${needed}`,
+    nextStep: 'start the Sentinels; if they run, SENTINEL CKQUORUM says why they cannot reach that server',
+  };
 }
 
 const LAG_STEP =
@@ -289,17 +314,18 @@ export const problems = {
   'no-failover': {
     severity: 'notice',
     rank: 895,
-    meaning: 'A primary has replicas, but too few voters for a failover.',
-    find: perCluster((newest) => {
+    meaning: 'A primary has replicas, but too few voters or Sentinels for a failover.',
+    find: perCluster((newest, { running }) => {
       const { voters, learners, places = [] } = newest;
+      if (voters.length === 2 && newest.sentinels !== undefined) return sentinelFinding(running);
       if (!assignsVotes(newest) || voters.length > 2 || voters.length + learners.length < 2) return null;
       const eligible = places.filter(({ at, copy }) => at !== null && copy !== true).length;
       return {
-        summary: `the cluster tolerates no failure of server ${voters.join(' or ')}, because a failover needs three voters`,
+        summary: `the cluster tolerates no failure of server ${voters.join(' or ')}, because a failover needs three voters, or two and a Sentinel`,
         nextStep:
           eligible >= 3
             ? 'start the servers that are down: they get their votes once three have caught up'
-            : `start ${eligible === 2 ? 'a third server' : `${3 - eligible} more servers`} with replicaof, and without replica-priority 0`,
+            : `start ${eligible === 2 ? 'a third server' : `${3 - eligible} more servers`} with replicaof, and without replica-priority 0${eligible === 2 ? '; or start Sentinels of kvraft, and if they run, send them SENTINEL CKQUORUM' : ''}`,
       };
     }),
   },

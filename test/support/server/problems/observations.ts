@@ -38,7 +38,9 @@ export function assigned(voters: number[], ...changes: Change[]): Observation {
   const at = { host: 'redis', logPort: 6_379, clients: ['redis:6379'] };
   const places = changes.map((_, id) => ({ id, at, voting: { replicasMin: 0 } }));
   const learners = places.flatMap(({ id }) => (voters.includes(id) ? [] : id));
-  return cluster(...changes.map((each) => (typeof each === 'string' ? each : { voters, learners, places })));
+  return cluster(
+    ...changes.map((each) => (typeof each === 'string' ? each : { voters, learners, places, ...each })),
+  );
 }
 
 export const importing = (state: ImporterReport['state'], fault: string, ageMs: number): Observation =>

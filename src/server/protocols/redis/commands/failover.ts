@@ -10,7 +10,7 @@ import { parseFlags } from '../../../../state/redis/flags.ts';
 import { NO_KEYS } from '../../../../state/redis/key-spec.ts';
 import { formedSet, type Endpoint, type ReplicaSet } from '../cluster-view.ts';
 import type { Handler, PortCommand, RedisClient, Result, ResultOrTask, Task } from '../redis-client.ts';
-import { LOADING_FILES, type Replication, type Role } from '../replication.ts';
+import { LOADING_FILES, WITNESS_HOST, type Replication, type Role } from '../replication.ts';
 import { replicasFor } from '../sentinel/roles.ts';
 import { error, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 
@@ -38,7 +38,15 @@ const transfer = (client: RedisClient, members: ReplicaSet, server: number): Tas
 
 const roleOf = ({ setup }: RedisClient): Role => (setup.cluster.replication as Replication).role;
 
+/** A false witness can at most split the cluster, which the permission for this command also allows in Redis. */
+function answerWitness(client: RedisClient, report: string): ResultOrTask {
+  const { snapshots, replication } = client.setup.cluster;
+  if (snapshots?.isLoading === true) return error(LOADING_FILES);
+  return later(client, async () => (replication as Replication).answerWitness(report));
+}
+
 function replicaOf(client: RedisClient, [, host = '', portText = '']: Args): ResultOrTask {
+  if (host === WITNESS_HOST) return answerWitness(client, portText);
   const { cluster } = client.setup;
   const port = parseInteger(portText) ?? -1;
   const isPromotion = option(host) === 'no' && option(portText) === 'one';
