@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { byTier } from '#test/support/full.js';
 import { checkSeeds, findBug, seedsFrom } from '#test/support/verification/joiner/checks.js';
-import { INCIDENTS, KILLED_PRIMARY } from '#test/support/verification/joiner/incidents.js';
+import { INCIDENTS, KILLED_PRIMARY, type Incident } from '#test/support/verification/joiner/incidents.js';
 import { sabotages } from '#test/support/verification/joiner/sabotages.js';
+import { SENTINEL_INCIDENTS } from '#test/support/verification/joiner/sentinel-incidents.js';
 
 /** `npm run soak` also starts at a random seed. */
 const FIRST_SEED = Number(process.env['KVRAFT_FIRST_SEED'] ?? 1);
@@ -30,6 +31,14 @@ test('the replicas serve without their primary', async () => {
 for (const incident of Object.values(INCIDENTS))
   test(`the rule holds after ${incident.name}`, async () => {
     await checkSeeds(seedsFrom(FIRST_SEED, byTier(5, 20, 200)), { incident });
+  });
+
+for (const incident of Object.values<Incident>(SENTINEL_INCIDENTS))
+  test(`two servers and their Sentinels have one master after ${incident.name}`, async () => {
+    for (const sentinels of [1, 2, 3])
+      await checkSeeds(seedsFrom(FIRST_SEED + 1_000 * sentinels, byTier(4, 15, 300)), {
+        ...{ incident, sentinels, size: 2, writeEveryMs: 300 },
+      });
   });
 
 test('a replica that keeps changing its address counts once for KVRAFT_REPLICAS', async () => {

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { sample } from '#test/support/full.js';
 import { checkSeeds, seedsFrom } from '#test/support/verification/joiner/checks.js';
 import { Operator } from '#test/support/verification/joiner/operator.js';
+import { SENTINEL_INCIDENTS } from '#test/support/verification/joiner/sentinel-incidents.js';
 import { simulate } from '#test/support/verification/joiner/simulation.js';
 import { World } from '#test/support/verification/joiner/world.js';
 
@@ -10,6 +11,10 @@ const SETTINGS = { hasNames: true, hasSign: false, hasCount: false, replicasMin:
 
 test('whatever an operator does, no server gives up an acknowledged write, and the advice ends in one cluster', async () => {
   await checkSeeds(seedsFrom(1, sample(8)));
+});
+
+test('one of two servers continues alone with the grant of its Sentinels', async () => {
+  await checkSeeds(seedsFrom(1, sample(4)), { incident: SENTINEL_INCIDENTS.split, size: 2, sentinels: 3 });
 });
 
 test('a seed determines the run', async () => {

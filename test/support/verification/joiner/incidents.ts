@@ -13,7 +13,7 @@ export interface Incident {
   readonly run: (operator: Operator) => Promise<void>;
 }
 
-const pause = ({ world }: Operator, limitsMs = [30, 300, 2_000, 6_000]): Promise<void> =>
+export const pause = ({ world }: Operator, limitsMs = [30, 300, 2_000, 6_000]): Promise<void> =>
   world.pass(world.prng.below(world.pick(limitsMs)));
 
 const anyOf = ({ world, containers }: Operator): Container => world.pick(containers);
@@ -27,7 +27,7 @@ const hasOnlyRunning = ({ containers }: Operator, { members, electorates }: Loca
 const hasThreeVoters = (operator: Operator, view: Local): boolean =>
   hasOnlyRunning(operator, view) && view.electorates[0]!.length >= 3;
 
-type Step = (operator: Operator) => Promise<void> | void;
+export type Step = (operator: Operator) => Promise<void> | void;
 
 async function onSome(
   operator: Operator,
@@ -37,7 +37,7 @@ async function onSome(
 }
 
 /** These lose no volume. */
-const OUTAGES: readonly Step[] = [
+export const OUTAGES: readonly Step[] = [
   (operator) => operator.halt(anyOf(operator)),
   (operator) => onSome(operator, (each) => operator.halt(each)),
   (operator) => onSome(operator, (each) => operator.remove(each)),
@@ -57,7 +57,7 @@ const andStart =
     if (world.prng.chance(0.7)) world.start(container);
   };
 
-const CHANGES: readonly Step[] = [
+export const CHANGES: readonly Step[] = [
   andStart((operator, container) => operator.wipe(container)),
   andStart((operator, container) => operator.wipe(container)),
   (operator) => onSome(operator, (each) => operator.wipe(each)),
@@ -72,7 +72,7 @@ const CHANGES: readonly Step[] = [
   },
 ];
 
-const stepsOf = (steps: readonly Step[]) => async (operator: Operator) => {
+export const stepsOf = (steps: readonly Step[]) => async (operator: Operator) => {
   for (let left = 2 + operator.world.prng.below(7); left > 0; left--) {
     await operator.world.pick(steps)(operator);
     await pause(operator);

@@ -118,6 +118,10 @@ export class Operator {
   async startAll(gapMsMax: number): Promise<void> {
     const { world } = this;
     for (const container of this.containers) container.side = 0;
+    for (const sentinel of world.sentinels) {
+      Object.assign(sentinel, { sides: [0, 1], isDiskFull: false });
+      sentinel.start();
+    }
     for (const container of world.shuffled(this.containers)) {
       if (container.host !== null) continue;
       world.start(container);

@@ -1,4 +1,6 @@
 /** Bugs that the simulation must find. The first four are the rules of release 6. */
+import { Witness } from '#dist/operations/redis-sentinel/witness.js';
+import { RawNode } from '#dist/replication/raft/raw-node.js';
 import { Histories } from '#dist/replication/replica/integrity/histories.js';
 import { defaultReplicaOptions } from '#dist/replication/replica/options.js';
 import type { Decision } from '#dist/server/members/joiner/decide.js';
@@ -10,6 +12,8 @@ import { ReplicaSource } from '#dist/server/members/replicaof/replica-source.js'
 import { Server } from '#dist/server/runtime/server.js';
 import { all, patch, type Undo } from '../sim/sabotage/patch.ts';
 import { INCIDENTS } from './incidents.ts';
+import { SENTINEL_INCIDENTS } from './sentinel-incidents.ts';
+import { Sentinel } from './sentinel.ts';
 import { OPTIONS } from './server.ts';
 import type { Focus } from './simulation.ts';
 
@@ -62,6 +66,9 @@ const followsWithoutProof = (): Undo => onAnswer((answer) => ({ ...answer, isCho
 const PLAIN = { isCache: false, hasCount: false, replicasMin: 0, size: 3, writeEveryMs: 300 };
 const NO_SIGN = { ...PLAIN, hasNames: false, hasSign: false };
 
+const PAIR = { ...PLAIN, size: 2, sentinels: 3 };
+
+const TWO_MASTERS = /serves a read without/;
 const LOST = /without proof|is not served/;
 
 export const sabotages: readonly Sabotage[] = [
@@ -207,5 +214,42 @@ export const sabotages: readonly Sabotage[] = [
     apply: () => onAnswer((answer) => ({ ...answer, isCache: false })),
     failure: /the servers wait after a cache/,
     focus: { ...PLAIN, isCache: true, incident: INCIDENTS.lostCache },
+  },
+  {
+    name: 'a Sentinel keeps its id, and forgets its grants',
+    apply: () =>
+      patch(Sentinel.prototype, 'start', (start) => {
+        return function (this: Sentinel) {
+          this.saved &&= { ...this.saved, grants: [] };
+          start.call(this);
+        };
+      }),
+    failure: TWO_MASTERS,
+    focus: { ...PAIR, incident: SENTINEL_INCIDENTS.split },
+  },
+  {
+    name: 'a Sentinel grants an epoch to both servers',
+    apply: () =>
+      patch(Witness.prototype, 'visit', (visit) => {
+        return async function (this: Witness, clusterId, ask) {
+          const { claim } = await visit.call(this, clusterId, ask);
+          const grant = claim && { member: claim.member, epoch: claim.lastEpoch };
+          return visit.call(this, clusterId, (report) => ask({ ...report, grant: grant ?? report.grant }));
+        };
+      }),
+    failure: TWO_MASTERS,
+    focus: { ...PAIR, incident: SENTINEL_INCIDENTS.split },
+  },
+  {
+    name: 'a third voter is added in a single step, of which the second one need not know',
+    apply: () =>
+      patch(RawNode.prototype, 'proposeConfChange', (propose) => {
+        return function (this: RawNode, change, stampMs) {
+          this.allowsTakeover = () => false;
+          return propose.call(this, change, stampMs);
+        };
+      }),
+    failure: TWO_MASTERS,
+    focus: { ...PAIR, incident: SENTINEL_INCIDENTS.growth },
   },
 ];

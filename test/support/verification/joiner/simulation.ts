@@ -34,6 +34,7 @@ export interface Outcome {
 /** Narrows what a seed draws. With an incident, the run has only that round after the first start. */
 export interface Focus extends Partial<Settings> {
   readonly size?: number;
+  readonly sentinels?: number;
   readonly incident?: Incident;
   readonly writeEveryMs?: number;
 }
@@ -140,9 +141,12 @@ async function playRound(operator: Operator, incident: Incident, crashChance: nu
   await settle(operator, incident);
 }
 
-async function play(world: World, { size, incident: only, writeEveryMs, ...settings }: Focus): Promise<void> {
+async function play(
+  world: World,
+  { size, sentinels, incident: only, writeEveryMs, ...settings }: Focus,
+): Promise<void> {
   const deploy = (name: string, size: number): Operator =>
-    new Operator(world, world.deploy(name, { ...drawSettings(world), ...settings }, size));
+    new Operator(world, world.deploy(name, { ...drawSettings(world), ...settings }, size, sentinels));
   const main = deploy('a', size ?? world.pick([2, 2, 2, 3, 3, 3, 3, 3, 4, 5]));
   // It has the same password, and competes for the same addresses.
   const neighbor = only === undefined && world.prng.chance(0.08) ? deploy('b', 2) : null;

@@ -5,6 +5,7 @@ import { Scheduler } from '#dist/verification/sim/scheduler.js';
 import { Container, type Deployment, type Settings, type Surroundings } from './container.ts';
 import { Ledger, type Write } from './ledger.ts';
 import { Network } from './network.ts';
+import { Sentinel } from './sentinel.ts';
 import { QUEUE_MS_MAX, type Server } from './server.ts';
 
 /** Few enough that containers often get each other's. */
@@ -26,6 +27,8 @@ export class World implements Surroundings {
   readonly deployments: Deployment[] = [];
   /** Includes those that have been scaled away. */
   readonly containers: Container[] = [];
+  /** Only a world with one deployment has these. */
+  readonly sentinels: Sentinel[] = [];
   readonly transcript: string[] = [];
   /** How often each event has happened, for the coverage of a test. */
   readonly counts = new Map<string, number>();
@@ -64,6 +67,7 @@ export class World implements Surroundings {
 
   log({ name }: { readonly name: string }, text: string): void {
     this.transcript.push(`${(this.scheduler.nowMs / 1_000).toFixed(3)} ${name}: ${text}`);
+    if (text.includes('continue alone')) this.count('a server takes over');
     const container = text.includes('cache') && this.containers.find((each) => each.name === name);
     if (container && container.server !== null && /replaced this server's cache|cache can lack/.test(text))
       this.ledger.onCacheReport(container, container.server, !text.includes('can lack'));
@@ -73,11 +77,13 @@ export class World implements Surroundings {
     this.#failure ??= { error };
   }
 
-  deploy(name: string, settings: Settings, size: number): Deployment {
+  deploy(name: string, settings: Settings, size: number, sentinels = 0): Deployment {
     const deployment: Deployment = { name, settings, containers: [] };
     this.deployments.push(deployment);
     this.log(deployment, `${size} servers with ${JSON.stringify(settings)}`);
     for (let count = 0; count < size; count++) this.addContainer(deployment);
+    for (let count = 0; count < sentinels; count++)
+      this.sentinels.push(new Sentinel(this, deployment, `${name}-sentinel-${count}`));
     return deployment;
   }
 
@@ -141,6 +147,7 @@ export class World implements Surroundings {
   /** Returns null if the server refuses or delays the write. */
   send(container: Container): Write | null {
     const { serving: server, deployment } = container;
+    if (server !== null && this.sentinels.length > 0) this.#read(container, server);
     if (server === null || server.goodReplicas < deployment.settings.replicasMin) return null;
     const write = this.ledger.add(deployment, server.clusterId);
     server.process.after(this.prng.float() * QUEUE_MS_MAX, () => {
@@ -153,6 +160,19 @@ export class World implements Surroundings {
       });
     });
     return write;
+  }
+
+  /** A read must see every earlier write of its cluster, unless a volume has returned from an older copy. */
+  #read(container: Container, server: Server): void {
+    const { process, parts, clusterId } = server;
+    if (this.counts.has('restore a copy')) return;
+    const earlier = this.ledger.writes.filter((each) => each.isAcknowledged && each.clusterId === clusterId);
+    parts.replica.readBarrier(process.clock.monotonicMs() + 2_000, ({ ok }) => {
+      const missing =
+        ok && process.alive ? earlier.find(({ id }) => parts.machine.get(`${id}`) === undefined) : undefined;
+      if (missing !== undefined)
+        this.fail(new SimFailure(`${container.name} serves a read without write ${missing.id}`));
+    });
   }
 
   /** Whether one of these servers acknowledges a write now. */
