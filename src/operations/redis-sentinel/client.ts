@@ -23,7 +23,7 @@ let lastId = 0;
 
 export class Client implements Session {
   readonly id = ++lastId;
-  readonly sentinel: Sentinel;
+  readonly sentinel: Sentinel<Client>;
   readonly socket: Socket;
   /** The monotonic time at which it connected. */
   readonly sinceMs = nodeClock.monotonicMs();
@@ -43,7 +43,7 @@ export class Client implements Session {
   });
   #isBusy = false;
 
-  constructor(sentinel: Sentinel, socket: Socket, needsLogin: boolean, execute: Execute) {
+  constructor(sentinel: Sentinel<Client>, socket: Socket, needsLogin: boolean, execute: Execute) {
     this.sentinel = sentinel;
     this.socket = socket;
     this.user = needsLogin ? null : DEFAULT_USER;

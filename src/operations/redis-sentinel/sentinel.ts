@@ -5,7 +5,6 @@ import { decodeUtf8 } from '../../base/byte-strings.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nameOf } from '../../server/protocols/redis/sentinel/addresses.ts';
 import type { SentinelEvent } from '../../server/protocols/redis/sentinel/events.ts';
-import type { Client } from './client.ts';
 import type { GroupConfig, SentinelConfig } from './config.ts';
 import { Group } from './group.ts';
 import { HintFile, type GroupHint } from './hints.ts';
@@ -24,7 +23,11 @@ export interface Monitored {
   readonly peers: Peers;
 }
 
-export class Sentinel {
+interface Subscriber {
+  deliver(event: SentinelEvent): void;
+}
+
+export class Sentinel<Client extends Subscriber = Subscriber> {
   readonly config: SentinelConfig;
   readonly logger: Logger;
   readonly id: string;

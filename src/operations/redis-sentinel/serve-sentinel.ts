@@ -28,7 +28,7 @@ function isOpen({ users }: SentinelConfig): boolean {
   return user?.isOn === true && user.acceptsAnyPassword;
 }
 
-function acceptor(sentinel: Sentinel): (socket: Socket) => void {
+function acceptor(sentinel: Sentinel<Client>): (socket: Socket) => void {
   const { config, clients } = sentinel;
   const { isProtected, connectionsMax, idleSecondsMax } = config.process;
   const execute = dispatcher(sentinel);
@@ -48,7 +48,7 @@ function acceptor(sentinel: Sentinel): (socket: Socket) => void {
 }
 
 /** Opens the ports and the Unix socket. An address after `-` in `bind` need not exist. */
-async function listen(sentinel: Sentinel): Promise<Server[]> {
+async function listen(sentinel: Sentinel<Client>): Promise<Server[]> {
   const { logger } = sentinel;
   const { bind, port, tls, tcp, socket, directory, connectionsMax } = sentinel.config.process;
   const accept = acceptor(sentinel);
@@ -104,7 +104,7 @@ export async function startSentinel(config: SentinelConfig, logger: Logger) {
     logger.info({}, `ignoring directives that do not apply to kvraft: ${[...config.ignored].join(' ')}`);
   for (const warning of warnings.values()) logger.warn({}, warning);
   const grants = await openWitnessStore(resolve(directory, `kvraft-sentinel-${port || tls.port}`), logger);
-  const sentinel = new Sentinel(config, logger, grants);
+  const sentinel = new Sentinel<Client>(config, logger, grants);
   const shutdown = new Promise<string>((resolve) => (sentinel.onShutdown = () => resolve('SHUTDOWN')));
   const stop = async (servers: readonly Server[]): Promise<void> => {
     sentinel.stop();
