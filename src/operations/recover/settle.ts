@@ -27,7 +27,7 @@ async function ask(port: PeerPort, request: SettleRequest): Promise<Settlement> 
 }
 
 const ownKeys = ({ own, hasPendingEntries }: Settlement['keys']): string =>
-  `${counted(own ?? 0, 'key')}${hasPendingEntries ? ' and log entries that can have more' : ''}`;
+  `${counted(own ?? 0, 'key')}${hasPendingEntries ? ' and unapplied log entries, which can add keys' : ''}`;
 
 const comparison = (keys: Settlement['keys']): string =>
   `This server has ${ownKeys(keys)}${keys.other === null ? ': compare that with the other one' : `, and the other one has ${counted(keys.other, 'key')}`}. If this server's data counts, do not continue.`;
@@ -93,7 +93,7 @@ async function awaitLoad(
   return (await poll(loaded, { delayMs: RESTARTING.delayMs })) ?? null;
 }
 
-/** The other members keep the earlier data unless this command reaches them, because they can acknowledge writes until then. */
+/** Tells each other member to give up the earlier data. One that is not told keeps it, because it can have acknowledged later writes. */
 async function replaceOthers(
   port: PeerPort,
   before: Standing,
@@ -104,6 +104,17 @@ async function replaceOthers(
     at === null ? [] : { id, host: at.host, port: at.logPort },
   );
   const own = entries.find(({ id }) => id === port.id);
+  const warnUntold = (names: readonly string[]): void => {
+    if (names.length === 0) return;
+    reporter.warn(
+      `${names.join(' and ')} did not join. Such a server keeps the earlier data, and can serve it until it reaches this one: ` +
+        'start it with a replicaof that leads here, and run kvraft settle in its container or directory',
+    );
+  };
+  const unaddressed = [...(before?.voters ?? []), ...(before?.learners ?? [])].filter(
+    (id) => id !== port.id && (own === undefined || !entries.some((each) => each.id === id)),
+  );
+  warnUntold(unaddressed.map((id) => `server ${id}`));
   if (own === undefined) return;
   const successor = {
     replaces: before?.clusterId ?? '',
@@ -115,9 +126,11 @@ async function replaceOthers(
   let left = entries
     .filter((each) => each !== own)
     .map((each) => new PeerPort(each.id, serverAddress({ hostname: each.host, logPort: each.port }, keys)));
+  const told = new Set<PeerPort>();
   const isReplaced = async (other: PeerPort): Promise<boolean> => {
     const { clusterId } = (await standingAt(other)) ?? {};
-    if (clusterId === successor.replaces) await other.ask('settle', { successor }).catch(() => null);
+    if (clusterId === successor.replaces && (await ask(other, { successor }).then(Boolean, () => false)))
+      told.add(other);
     return clusterId === successor.clusterId;
   };
   const haveJoined = async (): Promise<boolean> => {
@@ -125,10 +138,12 @@ async function replaceOthers(
     left = left.filter((_, at) => !results[at]);
     return left.length === 0;
   };
-  if ((await poll(haveJoined, RESTARTING)) === undefined)
+  await poll(haveJoined, RESTARTING);
+  const nameOf = ({ address }: PeerPort): string => addressText(address);
+  warnUntold(left.filter((other) => !told.has(other)).map(nameOf));
+  for (const other of left.filter((each) => told.has(each)))
     reporter.warn(
-      `${left.map(({ address }) => addressText(address)).join(' and ')} did not join. A server that was down keeps the earlier data, and can serve it ` +
-        'until it reaches this one: start it with a replicaof that leads here, and run kvraft settle in its container or directory',
+      `${nameOf(other)} has given up the earlier data, but has not joined yet: run kvraft status in its container or directory`,
     );
 }
 
@@ -136,7 +151,9 @@ export async function settle(port: PeerPort, settling: Settling): Promise<{ read
   const { reporter, keep } = settling;
   const found = await ask(port, {});
   if (found.cause === '' && keep === 'files')
-    throw refused("the server compares Redis's files only at its start: restart it, or use kvraft restore");
+    throw refused(
+      "the server compares Redis's files only at its start: restart it, or use kvraft restore. If this command was interrupted after its load, run kvraft settle on each other server",
+    );
   if (found.cause === '') {
     reporter.info('This server has no conflict to settle.');
     return { isSettled: true };

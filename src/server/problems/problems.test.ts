@@ -421,6 +421,21 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       ),
       /^warning \[2\] server 2 has a failing audit log[^\n]*$/,
     ],
+    // The same, while the leader still has both ids at one address.
+    [
+      cluster(
+        {
+          places: [7, 8].map((id) => ({
+            id,
+            at: { host: 'redis', logPort: 6379, clients: [] },
+            voting: { replicasMin: 0 },
+          })),
+        },
+        failing('peer-handshake', 7),
+        failing('audit-log'),
+      ),
+      /^warning \[2\] server 2 has a failing audit log[^\n]*$/,
+    ],
     [cluster(failing('from-a-later-version')), /has a failing task, from-a-later-version: EIO/],
     [primaryBackup([{}, {}], failing('tls-files')), /monitor 0 cannot reload its TLS files/],
   ],

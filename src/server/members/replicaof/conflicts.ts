@@ -59,6 +59,13 @@ export function describeConflict(decision: Decision, own: Local, files: string):
   if (decision.step === 'stay') {
     const cause = `${other} belongs to another cluster`;
     if (rival?.isSource === true) return eitherWay(cause);
+    if (rival !== undefined && rival.isCaller !== true && own.members.length > 1)
+      return {
+        cause: `${other} belongs to another recovery of this server's cluster`,
+        remedy:
+          'give each server whose data does not count a replicaof that leads to the other cluster, and run kvraft settle in its container or directory',
+        gives: null,
+      };
     const expecting = `${cause}, but expects this server to be a member of it`;
     // With other members, this server would leave a cluster that keeps serving.
     const { remedy, gives } = own.members.length === 1 ? eitherWay(cause) : settledThere(cause);
@@ -109,7 +116,7 @@ export const describeInvitation = (obstacle: string, inviter: Answer | undefined
   inviter !== undefined
     ? {
         cause: obstacle,
-        remedy: `the server at ${addressText(inviter.address)} has the data, so run kvraft status in its container or directory`,
+        remedy: `the server at ${addressText(inviter.address)} has the data, so run kvraft status in its container or directory; to start without that data, stop that server first`,
         gives: null,
       }
     : settledBy('invitation', obstacle, 'give that cluster up instead');

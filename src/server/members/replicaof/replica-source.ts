@@ -186,7 +186,8 @@ export class ReplicaSource implements Source {
     this.#decision = decision;
     const isOverdue = clock.monotonicMs() - this.#startedMs > OUTAGE_MS;
     const obstacle = this.#obstacle || (isOverdue && own.stage === 'waiting' ? this.#whyWaiting : '');
-    const isInvited = own.stage === 'waiting' && config.primary === null && obstacle !== '';
+    const isInvited =
+      decision.step !== 'refuse' && own.stage === 'waiting' && config.primary === null && obstacle !== '';
     this.#conflict =
       describeConflict(decision, own, this.#filesText) ??
       (isInvited ? describeInvitation(obstacle, this.#inviterOf(own)) : null);

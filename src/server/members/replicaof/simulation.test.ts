@@ -2,9 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sample } from '#test/support/full.js';
 import { checkSeeds, seedsFrom } from '#test/support/verification/joiner/checks.js';
+import { FIRST_START } from '#test/support/verification/joiner/incidents.js';
 import { Operator } from '#test/support/verification/joiner/operator.js';
 import { simulate } from '#test/support/verification/joiner/simulation.js';
 import { World } from '#test/support/verification/joiner/world.js';
+import { recordReplacement } from './member-record.ts';
 
 const SETTINGS = { hasNames: true, hasSign: false, hasCount: false, replicasMin: 0, isCache: false };
 
@@ -35,4 +37,18 @@ test('a primary that is still joining judges a copied dump at once, and not at a
   world.start(primary);
   await world.pass(5_000);
   assert.equal(primary.messages, messages);
+});
+
+test('after a crash has undone a load, the cluster no longer counts as replaced', async () => {
+  const world = new World(1);
+  const operator = new Operator(world, world.deploy('a', SETTINGS, 2));
+  const primary = operator.containers[0]!;
+  await FIRST_START.run(operator);
+  assert.ok(await world.until(() => primary.volume.member.stage === 'member', 10_000));
+  await operator.halt(primary);
+  recordReplacement(primary.volume);
+  assert.equal(primary.volume.member.replaces.length, 1);
+  world.start(primary);
+  await world.pass(2_000);
+  assert.deepEqual(primary.volume.member.replaces, []);
 });

@@ -50,7 +50,7 @@ function isReplaced(peer: number | undefined, { leader }: Facts<Status>): boolea
   );
 }
 
-/** Whether no running server answers data commands, although the cluster can have a leader. */
+/** Whether all running servers refuse their data, although the cluster can have a leader. */
 const isOutage = ({ running }: Facts<Status>): boolean =>
   running.every(({ failures = [] }) => failures.some(({ task }) => task === 'refusing'));
 
@@ -90,7 +90,7 @@ export const problems = {
     severity: 'warning',
     rank: 150,
     meaning:
-      'A listener or [background task](#failing-tasks) of a server or monitor is failing. Critical if no server serves data.',
+      'A listener or [background task](#failing-tasks) of a server or monitor is failing. Critical if all refuse their data.',
     find: (facts) =>
       membersOf(facts)
         .flatMap(({ name, servers, row }) =>

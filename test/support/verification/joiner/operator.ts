@@ -175,8 +175,9 @@ export class Operator {
     const isLoaded = (): boolean =>
       container.server?.isOpen === true && container.server.clusterId !== replaces;
     const hasLoaded = await world.until(isLoaded, 5_000, 50);
+    if (!hasLoaded) return;
     world.ledger.onLoadEnded(replaces);
-    if (!hasLoaded || world.prng.chance(0.3)) return;
+    if (world.prng.chance(0.3)) return;
     const { clusterId, serverId } = container.server!;
     const { name, ip, deployment } = container;
     const successor = {
