@@ -4,7 +4,7 @@
 //     --writes <n>        the keys written in each of the two loads (500,000)
 //     --folder <path>     keeps the filled data there, so that another run need not fill it again
 //     --checkout <path>   the build to measure (this one)
-//     --node <path>       its Node.js (version 26)
+//     --node <path>       its Node.js (this one)
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
@@ -13,7 +13,6 @@ import { delimiter, dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
-import { nodes } from '../dist/test/support/platforms.js';
 import { freePorts } from '../dist/test/support/ports.js';
 import { processorMsOf } from '../dist/test/support/process-usage.js';
 
@@ -33,7 +32,7 @@ const { values: options, positionals } = parseArgs({
     writes: { type: 'string', default: '500000' },
     folder: { type: 'string' },
     checkout: { type: 'string', default: join(import.meta.dirname, '..') },
-    node: { type: 'string', default: nodes.at(-1).file },
+    node: { type: 'string', default: process.execPath },
   },
 });
 const hasTtls = options.policy.startsWith('volatile');

@@ -70,8 +70,8 @@ function readOptions(): Options {
       'an earlier build that also takes turns in the rows of --clients, single-*, million-*, cloud-* and start-five',
     )
     .option(
-      '--node <versions>',
-      'comma-separated Node.js major versions or programs: the first runs the servers, the others are compared with it',
+      '--node <programs>',
+      'comma-separated paths of node programs: the first runs the servers, the others are compared with it',
       words,
       [],
     )

@@ -115,14 +115,14 @@ export function installBuildTools() {
   installWith([...BUILD_TOOLS, ...Object.keys(manifest.dependencies)].every(isInstalled), () => {
     // Keep the installation of a developer complete.
     if (hasAllTools()) return npm(['ci', '--loglevel=error']);
-    const { name, version, dependencies, overrides, allowScripts } = manifest;
+    const { name, version, dependencies, allowScripts } = manifest;
     const devDependencies = Object.fromEntries(
       BUILD_TOOLS.map((tool) => [tool, manifest.devDependencies[tool]]),
     );
     const directory = join(root, '.build', 'tools');
     rmSync(directory, { recursive: true, force: true });
     mkdirSync(directory, { recursive: true });
-    const reduced = { name, version, dependencies, devDependencies, overrides, allowScripts };
+    const reduced = { name, version, dependencies, devDependencies, allowScripts };
     writeFileSync(join(directory, 'package.json'), JSON.stringify(reduced));
     copyFileSync(join(root, 'package-lock.json'), join(directory, 'package-lock.json'));
     npm(['ci', '--include=dev', '--prefix', directory], { cwd: directory });

@@ -37,7 +37,7 @@ function bundle(entryPoints, outdir, options = {}) {
     splitting: true,
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
     mainFields: ['module', 'main'],
     external: Object.keys(manifest.peerDependencies),
     metafile: true,

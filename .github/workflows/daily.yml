@@ -36,7 +36,7 @@ jobs:
     timeout-minutes: 360
     container:
       # The setup installs Debian packages. The tests of a full disk mount small file systems.
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --init --shm-size=10g --privileged
     steps:
       - uses: actions/checkout@v4

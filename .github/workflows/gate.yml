@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 30
     container:
       # The setup installs Debian packages.
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --init --shm-size=10g
     steps:
       - uses: actions/checkout@v4

@@ -15,7 +15,7 @@ import { environmentWith, ServerProcess } from './server-process.ts';
 import { System, type SystemSetup } from './system.ts';
 
 export const THIS_CHECKOUT = join(import.meta.dirname, '..', '..', '..');
-/** The optional package with BullMQ and the supported versions of Node.js. */
+/** The optional package with BullMQ. */
 export const PLATFORMS = join(THIS_CHECKOUT, 'test', 'third-party', 'platforms');
 const SERVERS = 3;
 const MONITORS = 3;

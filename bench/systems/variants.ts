@@ -1,7 +1,6 @@
 import { existsSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import type { SystemName } from '../load/job.ts';
-import { PLATFORMS } from './kvraft.ts';
 import { outputOf } from './server-process.ts';
 import type { SystemSetup } from './system.ts';
 
@@ -20,19 +19,14 @@ export type ByContender<T> = { [name in SystemName]?: T } & { [name: `${string}@
 export const contenderOf = (system: SystemName, variant?: Variant): Contender =>
   variant === undefined ? system : `${system}@${variant.name}`;
 
-/** Resolves a major version from the test platforms, or the path of a `node` program. Throws if there is none. */
-export function nodeProgram(choice: string): string {
-  const isMajor = /^\d+$/.test(choice);
-  const file = isMajor ? join(PLATFORMS, 'node_modules', `node-${choice}`, 'bin', 'node') : resolve(choice);
+/** Resolves the path of a `node` program. Throws if there is none. */
+export function nodeProgram(path: string): string {
+  const file = resolve(path);
   if (basename(file) === 'node' && existsSync(file)) return file;
-  throw new Error(
-    isMajor
-      ? `Node.js ${choice} is not installed: run npm ci --prefix test/third-party/platforms`
-      : `${choice} is not a program named node`,
-  );
+  throw new Error(`${path} is not a program named node`);
 }
 
-/** A version such as `v20.20.2`. */
+/** A version such as `v26.15.1`. */
 export const nodeVersion = (node = 'node'): string => outputOf(node, '--version')?.trim() ?? 'unknown';
 
 export const nodeVariantName = (version: string): string => `node-${/\d+/.exec(version)?.[0]}`;

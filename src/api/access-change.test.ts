@@ -57,10 +57,10 @@ test('a malformed access change decodes to null', () => {
   assert.equal(decodeAccessChange(encodeAccessChange(first).subarray(1)), null);
 });
 
-test('decoding an access change never throws', () => {
+test('decoding an access change never throws', async () => {
   const json = fc.json().map(text);
   const property = fc.property(fc.oneof(json, fc.uint8Array()), (bytes) => {
     decodeAccessChange(bytes);
   });
-  fc.assert(property, { seed: 1, numRuns: 500 });
+  await fc.assert(property, { seed: 1, numRuns: 500 });
 });

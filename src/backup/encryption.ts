@@ -37,15 +37,13 @@ function keysInFile(file: string): Key[] {
   }
   if (text.startsWith(MAGIC) || text.includes(ARMOR))
     throw invalid(`${file} is itself encrypted: decrypt it with age --decrypt first`);
-  return (
-    splitLines(text)
-      // `age-keygen` prints the label "Public key:", which is often saved along with the key.
-      .map((line, at) => ({
-        text: line.replace(/#.*|^\s*Public key:/gi, '').trim(),
-        origin: `${file}:${at + 1}`,
-      }))
-      .filter((key) => key.text !== '')
-  );
+  return splitLines(text)
+    // `age-keygen` prints the label "Public key:", which is often saved along with the key.
+    .map((line, at) => ({
+      text: line.replace(/#.*|^\s*Public key:/gi, '').trim(),
+      origin: `${file}:${at + 1}`,
+    }))
+    .filter((key) => key.text !== '');
 }
 
 /** An empty list is an error, so that an unset shell variable or a blank file cannot turn encryption off. */

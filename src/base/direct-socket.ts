@@ -64,11 +64,8 @@ export function withDirectReads(accepted: Socket, takenBytes = 0): Socket {
   };
   // `onread` is an option of the constructor, which a server does not pass on. So move the handle to a new socket.
   Reflect.set(accepted, '_handle', null);
-  const socket = new Socket({
-    handle,
-    onread,
-    allowHalfOpen: accepted.allowHalfOpen,
-  } as SocketConstructorOpts);
+  const options = { handle, onread, allowHalfOpen: accepted.allowHalfOpen };
+  const socket = new Socket(options as unknown as SocketConstructorOpts);
   // The server counts the connection until the accepted socket is destroyed.
   socket.once('close', () => accepted.destroy());
   return socket;

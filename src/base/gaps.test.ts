@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Gaps } from './gaps.ts';
 import { sample } from '#test/support/full.js';
 import { retainedBytes } from '#test/support/retained-bytes.js';
@@ -63,7 +63,7 @@ class Keys {
   }
 }
 
-test('a scan misses no live key, and a repeated scan skips few tombstones, under random puts and deletes', () => {
+test('a scan misses no live key, and a repeated scan skips few tombstones, under random puts and deletes', async () => {
   const property = fc.property(fc.array(stepArbitrary, { size: 'max', maxLength: 100 }), (steps) => {
     const keys = new Keys();
     for (const step of steps) {
@@ -80,7 +80,7 @@ test('a scan misses no live key, and a repeated scan skips few tombstones, under
       assert.ok(deletions <= 16 * (living + 1), `${deletions} tombstones for ${living} keys`);
     }
   });
-  fc.assert(property, { seed: 1, numRuns: sample(200) });
+  await fc.assert(property, { seed: 1, numRuns: sample(200) });
 });
 
 test('all gaps are discarded once new keys have split them too often', () => {

@@ -42,7 +42,7 @@ function listen(server: Server, options: PortOptions, done: Done, copy?: Server)
   server.listen({ ...address, ...(backlog !== undefined && { backlog }) }, listens);
 }
 
-/** On Linux, only versions of Node.js without `reusePort` need the server's file descriptor. */
+/** Only systems without `reusePort` need the server's file descriptor. */
 const descriptorOf = (server: Server): number => handleOf(server)?.fd ?? -1;
 
 /**

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { mergeLayers, withoutDeleted } from './merge-layers.ts';
 import { SortedKeys } from './sorted-keys.ts';
 
 const keyArbitrary = fc.nat(3_000).map((n) => `k${n.toString(7)}`);
 
-test('any range is scanned in order, in both directions, after any insertions and removals', () => {
+test('any range is scanned in order, in both directions, after any insertions and removals', async () => {
   const operations = fc.array(fc.tuple(fc.integer({ min: 0, max: 3 }), keyArbitrary), {
     minLength: 500,
     maxLength: 4_000,
     size: 'max',
   });
-  fc.assert(
+  await fc.assert(
     fc.property(operations, fc.array(fc.tuple(keyArbitrary, keyArbitrary)), (steps, ranges) => {
       const keys = new SortedKeys();
       const model = new Set<string>();
@@ -38,11 +38,11 @@ test('any range is scanned in order, in both directions, after any insertions an
   );
 });
 
-test('keys return to their places after whole blocks were emptied', () => {
+test('keys return to their places after whole blocks were emptied', async () => {
   const all = Array.from({ length: 2_000 }, (_, at) => String(at).padStart(4, '0'));
   const position = fc.nat(all.length);
   const runs = fc.array(fc.tuple(fc.boolean(), position, position), { maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(runs, position, (steps, split) => {
       const keys = SortedKeys.of(all);
       const model = new Set(all);

@@ -24,7 +24,7 @@ export function tcpDial(
     let failure: Error | null = null;
     socket.on('connectionAttempt', (address) => rotation.tried(host, address));
     socket.on('connect', () => handler.opened());
-    socket.on('data', (chunk) => handler.received(chunk));
+    socket.on('data', (chunk: Buffer) => handler.received(chunk));
     socket.on('error', (error) => (failure = error));
     socket.on('close', () => handler.closed(failure, rotation.hasOthers(host)));
     onSocket?.(socket);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe } from './describe.ts';
 import { parseJson } from './json.ts';
 import { limits } from './limits.ts';
@@ -25,10 +25,10 @@ test('the number of values is limited, and brackets and commas in strings do not
   assert.deepEqual(parseJson(JSON.stringify([text, text])), [text, text]);
 });
 
-test('describe prints the beginning of the JSON of a value, however deep it is', () => {
+test('describe prints the beginning of the JSON of a value, however deep it is', async () => {
   const cut = (text: string): string =>
     text.length > describedCharsMax ? `${text.slice(0, describedCharsMax)}…` : text;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.jsonValue(), (value) => assert.equal(describe(value), cut(JSON.stringify(value)))),
     { seed: 1 },
   );

@@ -10,7 +10,7 @@ const isProtocolError = (error: unknown): boolean =>
 
 const nested = (depth: number): Buffer => Buffer.concat([Buffer.alloc(depth, 0x91), Buffer.of(0xc0)]);
 
-test('plain values survive a round trip', () => {
+test('plain values survive a round trip', async () => {
   const plain = fc.letrec<{ value: unknown }>((tie) => ({
     value: fc.oneof(
       { depthSize: 'small' },
@@ -23,7 +23,7 @@ test('plain values survive a round trip', () => {
       fc.dictionary(fc.stringMatching(/^[a-z]{1,40}$/), tie('value'), { maxKeys: 40, noNullPrototype: true }),
     ),
   })).value;
-  fc.assert(
+  await fc.assert(
     fc.property(plain, (value) => assert.deepEqual(unpack(pack(value, 0)), value)),
     { seed: 7, numRuns: 500 },
   );

@@ -133,13 +133,13 @@ const unbuffered = (command: Command): unknown => {
   return plain({ ...command, ops });
 };
 
-test('a command decodes to what was encoded', () => {
+test('a command decodes to what was encoded', async () => {
   const property = fc.property(command, (command) => {
     const decoded = decodeCommand(encodeCommand(command));
     assert(decoded !== null);
     assert.deepEqual(unbuffered(decoded), unbuffered(command));
   });
-  fc.assert(property, { seed: 2, numRuns: 500 });
+  await fc.assert(property, { seed: 2, numRuns: 500 });
 });
 
 test('a command decodes from a plain Uint8Array at an offset', () => {
@@ -289,7 +289,7 @@ test('arrays nested deeper than the stack are malformed', () => {
   assert.deepEqual(machine.apply(inside, 0), { status: 'malformed' });
 });
 
-test('apply never throws, and malformed bytes change nothing', () => {
+test('apply never throws, and malformed bytes change nothing', async () => {
   const { machine } = open();
   run(machine, { command: 'register' }, 0);
   const before = machine.stateHash();
@@ -304,7 +304,7 @@ test('apply never throws, and malformed bytes change nothing', () => {
     run(fresh, { command: 'register' }, 0);
     if (fresh.apply(garbage, 0).status === 'malformed') assert.equal(fresh.stateHash(), before);
   });
-  fc.assert(property, { seed: 3, numRuns: sample(3_000) });
+  await fc.assert(property, { seed: 3, numRuns: sample(3_000) });
 });
 
 test('stored values do not alias the bytes of the command', () => {

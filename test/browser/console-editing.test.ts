@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { loadPageModule } from '../support/page-modules.ts';
 
 const { applyEdit, withLineFeeds } = await loadPageModule<{
@@ -13,9 +13,9 @@ const { jsonFaultOf } = await loadPageModule<{
 
 const sequenceOf = (...units: string[]) => fc.array(fc.constantFrom(...units), { maxLength: 8 });
 
-test('an edit keeps all bytes before and after it, with any mix of line ends', () => {
+test('an edit keeps all bytes before and after it, with any mix of line ends', async () => {
   const stored = sequenceOf('a', '\ufeff', '\r\n', '\n', '\r').map((units) => units.join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(stored, fc.nat(), fc.nat(), sequenceOf('x', '\n'), (text, a, b, typedUnits) => {
       const units = text.match(/\r\n|./gs) ?? [];
       const [from = 0, to = 0] = [a, b].map((at) => at % (units.length + 1)).sort((a, b) => a - b);
@@ -39,11 +39,11 @@ test('an edit keeps all bytes before and after it, with any mix of line ends', (
   assert.equal(applyEdit('a\nb\r\nc', 'A\nb\nc', 5), 'A\nb\r\nc', 'replacing all text keeps the equal end');
 });
 
-test('the JSON check accepts exactly what JSON.parse accepts', () => {
+test('the JSON check accepts exactly what JSON.parse accepts', async () => {
   const damage = sequenceOf(...'{}[],:"\\-.0eE1u \n\t\x01'.split(''), 'true', 'null', '\ufeff').map((units) =>
     units.slice(0, 3).join(''),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.json({ maxDepth: 3 }), fc.nat(), fc.nat(2), damage, (json, at, removed, added) => {
       const text = json.slice(0, at % json.length) + added + json.slice((at % json.length) + removed);
       if (jsonFaultOf(text) === null) JSON.parse(text);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { scenes as labScenes } from '#dist/web/lab/scenes/index.js';
 import { loadPageModule } from '../support/page-modules.ts';
 
@@ -35,9 +35,9 @@ test('every lab scene that the console links to exists', async () => {
   for (const name of Object.values(scenes)) assert.ok(known.includes(name), name);
 });
 
-test('any key is displayed as printable text that parses back to the same key', () => {
+test('any key is displayed as printable text that parses back to the same key', async () => {
   const text = fc.string({ unit: 'binary' }).map((text) => new TextEncoder().encode(text));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.uint8Array(), text), (bytes) => {
       const key = keys.escapedOfBytes(bytes);
       const shown = keys.textOfKey(key);
@@ -64,7 +64,7 @@ test('a key in a link that was typed by hand is escaped as the server escapes it
   assert.deepEqual(route.value.fields, { key: encodeURIComponent('a@b=c?d/A+100%'), match: '*%2A' });
 });
 
-test('a search field takes a prefix, and a pattern with asterisks', () => {
+test('a search field takes a prefix, and a pattern with asterisks', async () => {
   const { filterOfText, textOfFilter, matcherOf, partsOf } = filters;
   assert.deepEqual(filterOfText('cart:*'), { prefix: 'cart%3A', pattern: '' });
   const filter = filterOfText('a\\x2a/*É*\\x2a');
@@ -73,7 +73,7 @@ test('a search field takes a prefix, and a pattern with asterisks', () => {
   assert.ok(matcherOf(filter.pattern)('caf%C3%A9*'));
   assert.deepEqual(partsOf('a%2F%252F%3A%2Fb', '%2F%3A'), ['a%2F', '%252F%3A', '%2F', 'b']);
   const text = (...units: string[]) => fc.string({ unit: fc.constantFrom(...units), maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(text('a', 'b', '*'), text('a', 'b', 'B'), (pattern, name) => {
       const expected = new RegExp(`^.*${pattern.replaceAll('*', '.*')}$`, 'i').test(name);
       assert.equal(matcherOf(`*${pattern}`)(name), expected);
@@ -82,8 +82,8 @@ test('a search field takes a prefix, and a pattern with asterisks', () => {
   );
 });
 
-test('pretty-printing JSON preserves its value', () => {
-  fc.assert(
+test('pretty-printing JSON preserves its value', async () => {
+  await fc.assert(
     fc.property(fc.json(), (json) => {
       const text = values
         .layOut(json)

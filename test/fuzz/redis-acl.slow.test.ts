@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { sha256Of } from '#dist/common/password-hash.js';
 import { commandIn } from '../support/command.ts';
 import { whyWithout } from '../support/programs.ts';
@@ -58,7 +58,7 @@ test('random rules grant the same commands as in Valkey', { skip }, async (t) =>
     fc.array(command, { minLength: 12, maxLength: 12 }),
   );
   const differences: string[] = [];
-  for (const [rules, commands] of fc.sample(cases, { seed: 1, numRuns: 300 })) {
+  for (const [rules, commands] of await fc.sample(cases, { seed: 1, numRuns: 300 })) {
     const compare = async (side: 'admin' | 'user', text: string, of: (reply: string) => string) => {
       const [own, real] = await Promise.all([ours[side].call(text), theirs[side].call(text)]);
       if (of(own) !== of(real)) differences.push(`${rules.join(' ')}: ${text}: ${own}, but ${real}`);

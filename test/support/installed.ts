@@ -56,7 +56,8 @@ export async function installClient(folder: string, client: string): Promise<str
 /**
  * Starts a cluster with a project's `kvraft` on the given Node.js, and runs an application and CLI commands against it.
  */
-export async function assertRuns(project: string, application: string, node: string): Promise<void> {
+export async function assertRuns(project: string, application: string): Promise<void> {
+  const node = process.execPath;
   const redisPorts = await freePorts(3);
   await using cluster = await ProcessCluster.create(3, {}, (id) => ({ RedisPort: redisPorts[id] }));
   const kvraft = join(project, 'node_modules', '.bin', 'kvraft');

@@ -60,7 +60,7 @@ const calls: LedgerCalls = {
 process.on('message', ({ id, name, line }: Request) => {
   const respond = (response: Omit<Response, 'id'>): void => {
     // Nothing else may keep the process alive once the replica is closed.
-    process.send?.({ id, ...response }, () => name === 'close' && process.disconnect());
+    process.send?.({ id, ...response }, () => name === 'close' && process.disconnect?.());
   };
   calls[name](line).then(
     (value) => respond({ value }),

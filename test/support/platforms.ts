@@ -6,11 +6,6 @@ import { root } from './root.ts';
 export const platforms = join(root, 'test', 'third-party', 'platforms');
 const modules = join(platforms, 'node_modules');
 
-export const nodes = [20, 22, 24, 26].map((version) => ({
-  name: `Node.js ${version}`,
-  file: join(modules, `node-${version}`, 'bin', 'node'),
-}));
-
 export const otherRuntimes = [
   { name: 'Bun', file: join(modules, '@oven', 'bun-linux-x64', 'bin', 'bun'), args: [] },
   { name: 'Deno', file: join(modules, '@deno', 'linux-x64-glibc', 'deno'), args: ['run', '--allow-all'] },

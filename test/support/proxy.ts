@@ -124,7 +124,7 @@ class Link {
     from.on('error', conditions.destroy);
     from.on('close', conditions.destroy);
     from.on('end', () => to.end());
-    from.on('data', (chunk) => this.#take(chunk));
+    from.on('data', (chunk: Buffer) => this.#take(chunk));
   }
 
   hold(): void {

@@ -93,8 +93,8 @@ const plain = (value: unknown): unknown =>
     ),
   );
 
-test('requests survive an encode and decode round trip', () => {
-  fc.assert(
+test('requests survive an encode and decode round trip', async () => {
+  await fc.assert(
     fc.property(id, request, (id, request) => {
       assert.deepEqual(plain(decodeRequest(payloadOf(encodeRequest(id, request)))), plain({ id, request }));
     }),
@@ -102,7 +102,7 @@ test('requests survive an encode and decode round trip', () => {
   );
 });
 
-test('replies survive an encode and decode round trip', () => {
+test('replies survive an encode and decode round trip', async () => {
   const record = fc.record({ version: uint, ttlMs: uint, flags: fc.nat(), value: bytes });
   const entries = fc.array(
     fc.tuple(text, record).map(([key, record]) => ({ key, ...record })),
@@ -124,7 +124,7 @@ test('replies survive an encode and decode round trip', () => {
     ),
   );
   const result = fc.record({ status: fc.constantFrom('ok' as const, 'fenced' as const), version: uint });
-  fc.assert(
+  await fc.assert(
     fc.property(
       id,
       fc.array(nullable(record), { maxLength: 3 }),
@@ -210,7 +210,7 @@ function harmless(decode: () => unknown): void {
   }
 }
 
-test('random bytes and mutated messages either decode or throw PROTOCOL', () => {
+test('random bytes and mutated messages either decode or throw PROTOCOL', async () => {
   const welcome = encodeWelcome({
     features: 0,
     clusterId: 'ab'.repeat(16),
@@ -241,7 +241,7 @@ test('random bytes and mutated messages either decode or throw PROTOCOL', () => 
     harmed,
     fc.uint8Array({ maxLength: 60 }).map((array) => Buffer.from(array)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(anything, (payload) => {
       harmless(() => decodeRequest(payload));
       harmless(() => decodeHello(payload));
@@ -257,8 +257,8 @@ test('random bytes and mutated messages either decode or throw PROTOCOL', () => 
   );
 });
 
-test('frames are decoded correctly at any chunk boundaries', () => {
-  fc.assert(
+test('frames are decoded correctly at any chunk boundaries', async () => {
+  await fc.assert(
     fc.property(
       fc.array(request, { minLength: 1, maxLength: 6 }),
       fc.array(fc.nat(), { maxLength: 8 }),

@@ -30,7 +30,7 @@ export type OwnProcess = Pick<
   NodeJS.Process,
   'argv' | 'env' | 'execArgv' | 'execPath' | 'platform' | 'send'
 > & {
-  /** Available in Node.js 22.15 and later. */
+  /** Windows lacks it. */
   readonly execve?: (file: string, args: readonly string[], environment: NodeJS.ProcessEnv) => void;
 };
 

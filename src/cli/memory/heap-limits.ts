@@ -1,4 +1,4 @@
-import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks';
+import { constants, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import type { Clock } from '../../base/clock.ts';
 import { nodeClock } from '../../base/node-clock.ts';
@@ -22,7 +22,7 @@ export const youngGeneration = (): { readonly space_size: number; readonly space
 
 function onScavenge(listener: () => void): void {
   new PerformanceObserver((list) => {
-    for (const { detail } of list.getEntries() as { detail?: NodeGCPerformanceDetail }[])
+    for (const { detail } of list.getEntries() as { detail?: { kind: number; flags: number } }[])
       if (detail?.kind === constants.NODE_PERFORMANCE_GC_MINOR) listener();
   }).observe({ type: 'gc' });
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { quoted, shellWords } from './shell-words.ts';
 
 test('words are split at whitespace and joined by quotes and backslashes', () => {
@@ -24,8 +24,8 @@ test('an unterminated quote is rejected', () => {
   }
 });
 
-test('quoting and then splitting returns the original words', () => {
-  fc.assert(
+test('quoting and then splitting returns the original words', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.string({ unit: 'binary', minLength: 1 })), (words) => {
       assert.deepEqual(shellWords(words.map(quoted).join(' ')), words);
     }),

@@ -162,11 +162,11 @@ function checkMove(from: string, to: string, method: TakeoverPlan['method']): vo
     throw refused(
       `${foreign} is a link or a mount point, which cannot be moved: stop the server, and put its contents there`,
     );
-  const { bavail, bsize } = statfsSync(nearestExisting(to));
+  const { bavail, frsize } = statfsSync(nearestExisting(to));
   const needed = files.reduce((sum, { bytes }) => sum + bytes, SPARE_BYTES);
-  if (method === 'copy' && bavail * bsize < needed)
+  if (method === 'copy' && bavail * frsize < needed)
     throw refused(
-      `the data needs ${megabytes(needed)} in ${dirname(to)}, which has ${megabytes(bavail * bsize)}: free some space, or mount a larger disk there`,
+      `the data needs ${megabytes(needed)} in ${dirname(to)}, which has ${megabytes(bavail * frsize)}: free some space, or mount a larger disk there`,
     );
 }
 

@@ -12,8 +12,8 @@ const BYTES_PER_KEY = 300;
 const BYTES_MIN = 32 * 1024 * 1024;
 
 function freeBytesIn(directory: string): number {
-  const { bavail, bsize } = statfsSync(directory);
-  return bavail * bsize;
+  const { bavail, frsize } = statfsSync(directory);
+  return bavail * frsize;
 }
 
 /** A load that runs out of space has kept the clients out for nothing. Without Redis's figures, the size of its snapshot has to do. */

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DIRECTIVES_PAGE, directivesPage } from '#test/support/directives-reference.js';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
@@ -295,7 +295,7 @@ test('no flag without its value swallows --requirepass', () => {
     }
 });
 
-test('any text is one value of a flag', () => {
+test('any text is one value of a flag', async () => {
   const property = fc.property(
     fc.string({ unit: fc.constantFrom(...'a-"\'\\x0 #\n\r\té€'.split('')) }),
     (text) => {
@@ -303,10 +303,10 @@ test('any text is one value of a flag', () => {
       assert.deepEqual(values, [[encodeUtf8(text)], ['1']]);
     },
   );
-  fc.assert(property, { seed: SEED });
+  await fc.assert(property, { seed: SEED });
 });
 
-test('any file is translated or refused', () => {
+test('any file is translated or refused', async () => {
   const words = fc.constantFrom(
     'yes',
     'on',
@@ -338,5 +338,5 @@ test('any file is translated or refused', () => {
       if (!(error instanceof KvraftError)) throw error;
     }
   });
-  fc.assert(property, { seed: SEED, numRuns: 500 });
+  await fc.assert(property, { seed: SEED, numRuns: 500 });
 });

@@ -174,7 +174,7 @@ test('a malformed handshake response throws a protocol error', () => {
   for (const value of bad) assert.throws(() => decodeAnswer(pack(value, 0)), isProtocolError);
 });
 
-test('random and mutated bytes never throw anything but the protocol error', () => {
+test('random and mutated bytes never throw anything but the protocol error', async () => {
   const frames = [encodeHello(hello), encodeWelcome(identityOf(1)), encodeRefusal('because')].map(payloadOf);
   const mutated = fc
     .tuple(
@@ -188,7 +188,7 @@ test('random and mutated bytes never throw anything but the protocol error', () 
     });
   const random = fc.uint8Array({ maxLength: 100 }).map((bytes) => Buffer.from(bytes));
   let failures = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(mutated, random), (bytes) => {
       for (const decode of [decodeHello, decodeAnswer]) {
         try {

@@ -50,8 +50,8 @@ const append = (entries: readonly Entry[], to = 2): AppendEntries => ({
 });
 
 for (const type of messageTypes) {
-  test(`${type} survives an encoding round trip`, () => {
-    fc.assert(
+  test(`${type} survives an encoding round trip`, async () => {
+    await fc.assert(
       fc.property(messageOfType(type), (message) => {
         assert.deepEqual(decodeMessage(payloadOf(message)), message);
       }),
@@ -60,8 +60,8 @@ for (const type of messageTypes) {
   });
 }
 
-test('a truncated message, or one with a trailing byte, is rejected', () => {
-  fc.assert(
+test('a truncated message, or one with a trailing byte, is rejected', async () => {
+  await fc.assert(
     fc.property(anyMessage, (message) => {
       const payload = payloadOf(message);
       for (let end = 0; end < payload.length; end++) {
@@ -73,14 +73,14 @@ test('a truncated message, or one with a trailing byte, is rejected', () => {
   );
 });
 
-test('mutated messages decode or throw the protocol error, never anything else', () => {
+test('mutated messages decode or throw the protocol error, never anything else', async () => {
   const mutation = fc.record({
     at: fc.nat(),
     byte: fc.nat(255),
     kind: fc.constantFrom('set', 'insert', 'remove'),
   });
   let failures = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(anyMessage, fc.array(mutation, { minLength: 1, maxLength: 4 }), (message, mutations) => {
       const bytes = [...payloadOf(message)];
       for (const { at, byte, kind } of mutations) {
@@ -101,8 +101,8 @@ test('mutated messages decode or throw the protocol error, never anything else',
   assert.ok(failures > 1_000, 'most mutations are invalid');
 });
 
-test('random bytes never throw anything but the protocol error', () => {
-  fc.assert(
+test('random bytes never throw anything but the protocol error', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       assert.throws(() => decodeMessage(Buffer.from(bytes)), isProtocolError);
     }),

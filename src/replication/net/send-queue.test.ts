@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { SendQueue } from './tcp-frame-sender.ts';
 
-test('the queue preserves its bytes for any push and take sizes', () => {
+test('the queue preserves its bytes for any push and take sizes', async () => {
   const pushes = fc.array(fc.oneof(fc.nat(50), fc.nat(20_000)), { maxLength: 30 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       pushes,
       fc.array(fc.integer({ min: 1, max: 30_000 }), { minLength: 1 }),

@@ -27,7 +27,7 @@ export class FramedSocket {
     this.#socket = socket;
     this.#decoder = new FrameDecoder(frameBytesMax);
     this.#events = events;
-    socket.on('data', (chunk) => this.#onData(chunk));
+    socket.on('data', (chunk: Buffer) => this.#onData(chunk));
     socket.on('error', (error) => (this.#error ??= error));
     socket.on('close', () => events.onClose(this.#error));
   }

@@ -35,7 +35,7 @@ async function startPair(t: TestContext, clock = new ManualClock()): Promise<[Te
 
 test('every kind of message arrives unaltered, in order on each channel', options, async (t) => {
   const [a, b] = await startPair(t);
-  const messages = fc.sample(anyMessage, { seed: 5, numRuns: 300 }).map((message): PeerMessage => {
+  const messages = (await fc.sample(anyMessage, { seed: 5, numRuns: 300 })).map((message): PeerMessage => {
     return 'from' in message ? { ...message, from: a.member, to: b.member } : message;
   });
   a.send(b.member, ...messages);

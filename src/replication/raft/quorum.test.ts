@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { MemberId } from './types.ts';
 import { jointCommittedIndex, jointVoteResult, committedIndex, voteResult } from './quorum.ts';
 
@@ -13,8 +13,8 @@ const votes = fc.array(fc.constantFrom(true, false, undefined), { minLength: 10,
 const isMajority = (members: readonly MemberId[], of: readonly MemberId[]): boolean =>
   members.length * 2 > of.length;
 
-test('the committed index is the highest that a majority has reached', () => {
-  fc.assert(
+test('the committed index is the highest that a majority has reached', async () => {
+  await fc.assert(
     fc.property(someVoters, matches, (members, match) => {
       const index = committedIndex(members, (voter) => match[voter] ?? 0);
       const reached = (wanted: number) => members.filter((voter) => (match[voter] ?? 0) >= wanted);
@@ -25,8 +25,8 @@ test('the committed index is the highest that a majority has reached', () => {
   );
 });
 
-test('a vote is won with a majority, lost once a majority is impossible, and pending until then', () => {
-  fc.assert(
+test('a vote is won with a majority, lost once a majority is impossible, and pending until then', async () => {
+  await fc.assert(
     fc.property(someVoters, votes, (members, answers) => {
       const result = voteResult(members, (voter) => answers[voter]);
       const granted = members.filter((voter) => answers[voter] === true);
@@ -68,8 +68,8 @@ test('an empty voter set agrees to everything, so an empty half of a configurati
   assert.equal(jointCommittedIndex({ voters: [1, 2, 3], votersOutgoing: [] }, reached), 4);
 });
 
-test('§6 a joint configuration needs both majorities, separately', () => {
-  fc.assert(
+test('§6 a joint configuration needs both majorities, separately', async () => {
+  await fc.assert(
     fc.property(someVoters, voters, matches, votes, (incoming, outgoing, match, answers) => {
       const conf = { voters: incoming, votersOutgoing: outgoing };
       const matchOf = (voter: MemberId) => match[voter] ?? 0;
@@ -88,9 +88,9 @@ test('§6 a joint configuration needs both majorities, separately', () => {
   );
 });
 
-test('§6 two quorums of one configuration, joint or not, share a voter', () => {
+test('§6 two quorums of one configuration, joint or not, share a voter', async () => {
   const members = fc.uniqueArray(fc.integer({ min: 1, max: 9 }));
-  fc.assert(
+  await fc.assert(
     fc.property(someVoters, voters, members, members, (incoming, outgoing, first, second) => {
       const conf = { voters: incoming, votersOutgoing: outgoing };
       const wins = (side: MemberId[]) => jointVoteResult(conf, (voter) => side.includes(voter)) === 'won';

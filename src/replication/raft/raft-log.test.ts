@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ENTRY_BYTES, RaftLog } from './raft-log.ts';
 import { entry, logOf } from '#test/support/replication/raft/messages.js';
 import type { Entry } from './types.ts';
@@ -95,7 +95,7 @@ type Move =
   | { readonly type: 'append'; readonly bytes: number; readonly newTerm: boolean }
   | { readonly type: 'truncate' | 'compact'; readonly part: number };
 
-test('a log behaves like an array of its entries', () => {
+test('a log behaves like an array of its entries', async () => {
   const part = fc.double({ min: 0, max: 1, noNaN: true });
   const move: fc.Arbitrary<Move> = fc.oneof(
     {
@@ -108,7 +108,7 @@ test('a log behaves like an array of its entries', () => {
     },
     fc.record({ type: fc.constantFrom('truncate' as const, 'compact' as const), part }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(move, { maxLength: 60 }), (moves) => {
       const tested = new RaftLog(3, 1, []);
       let entries: Entry[] = [];

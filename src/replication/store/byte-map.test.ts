@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Slabs } from '../../base/slabs.ts';
 import { ByteMap, keyOf, chunkIndexOf, referenceTo, startOf, valueOf } from './byte-map.ts';
 import { hashKey } from '../../base/key-hash.ts';
@@ -40,7 +40,7 @@ for (const [name, hash] of Object.entries<Hash>({
   'the real key hash': hashKey,
   'a hash that sends all keys to four slots at the end of the table': (key) => (key.length & 3) - 2,
 })) {
-  test(`a ByteMap matches a plain Map under random puts, removals and compactions, with ${name}`, () => {
+  test(`a ByteMap matches a plain Map under random puts, removals and compactions, with ${name}`, async () => {
     const run = fc.property(fc.array(stepArbitrary, { size: 'large', maxLength: 300 }), (steps) => {
       const map = new ByteMap(new Slabs());
       const model = new Map<string, string | null>();
@@ -71,7 +71,7 @@ for (const [name, hash] of Object.entries<Hash>({
       }
       for (const [view, value] of views) assert.equal(text(view), value, 'returned views never change');
     });
-    fc.assert(run, { numRuns: sample(50), seed: 1 });
+    await fc.assert(run, { numRuns: sample(50), seed: 1 });
   });
 }
 

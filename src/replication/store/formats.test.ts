@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { readRecords, recordBytes } from './batch-format.ts';
 import { parsePointer, pointerText } from './pointer.ts';
 import { decodePosition, encodePosition } from './position-record.ts';
@@ -23,8 +23,8 @@ const entryArbitrary: fc.Arbitrary<Entry> = fc.tuple(
   fc.option(fc.uint8Array({ maxLength: 50 })),
 );
 
-test('entries round-trip, and truncated entries are rejected', () => {
-  fc.assert(
+test('entries round-trip, and truncated entries are rejected', async () => {
+  await fc.assert(
     fc.property(fc.array(entryArbitrary, { maxLength: 5 }), (entries) => {
       const bytes = encoded(entries);
       assert.deepEqual(decode(bytes), entries);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import v8 from 'node:v8';
 import vm from 'node:vm';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SortedKeys } from '../../base/sorted-keys.ts';
 import { encodeRecord } from '../../state/format/records.ts';
 import { Generation } from './generation.ts';
@@ -97,7 +97,7 @@ const stepArbitrary = fc.oneof(
   },
 );
 
-test('a scan returns the entries in order, for any sequence of writes, scans and new generations', () => {
+test('a scan returns the entries in order, for any sequence of writes, scans and new generations', async () => {
   const run = fc.property(fc.array(stepArbitrary, { size: 'large', maxLength: 200 }), (steps) => {
     let generation = new Generation();
     let model = new Map<string, string | null>();
@@ -126,7 +126,7 @@ test('a scan returns the entries in order, for any sequence of writes, scans and
       }
     });
   });
-  fc.assert(run, { numRuns: sample(300), seed: 1 });
+  await fc.assert(run, { numRuns: sample(300), seed: 1 });
 });
 
 test('only scanned namespaces are kept sorted, and only for a few generations after the last scan', () => {

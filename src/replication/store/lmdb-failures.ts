@@ -25,7 +25,7 @@ export const errorOf = ({ message, code }: WriterFailure, what: string): KvraftE
 
 const isFull = (directory: string): boolean => fs.existsSync(directory) && freeIn(directory) < FULL_BYTES_MAX;
 
-export const freeIn = (directory: string): number => freeBytes(directory, fs.statfsSync(directory));
+export const freeIn = (directory: string): number => freeBytes(fs.statfsSync(directory));
 
 /** LMDB prints write failures without a newline. Add one, so that the next log message starts on its own line. */
 export function endPrintedLine(error: unknown, directory: string): void {

@@ -15,7 +15,7 @@ test('LMDB gets the transactions that fit into its free pages, and none that wou
     fs.rmSync(directory, { recursive: true });
   });
   let isFull = false;
-  t.mock.method(fs, 'statfsSync', () => ({ bsize: 4_096, blocks: 1e6, bavail: isFull ? 0 : 1e6 }));
+  t.mock.method(fs, 'statfsSync', () => ({ frsize: 4_096, blocks: 1e6, bavail: isFull ? 0 : 1e6 }));
   const prng = createPrng(1);
   const keyOf = (number: number): string => `k${`${number}`.padStart(5, '0')}`;
   const recordsOf = (numbers: number[], bytes: number | null) =>

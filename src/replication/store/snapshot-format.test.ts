@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { limits } from '../../common/limits.ts';
 import { readRecords } from './batch-format.ts';
 import { POSITION_KEY } from './keys.ts';
@@ -125,7 +125,7 @@ test(
   },
 );
 
-test('snapshot chunks are close to the requested size for any values', () => {
+test('snapshot chunks are close to the requested size for any values', async () => {
   const pairs = fc.uniqueArray(
     fc.tuple(
       fc.string({ unit: fc.constantFrom('a', 'b', '\xff'), minLength: 1, maxLength: 20 }),
@@ -133,7 +133,7 @@ test('snapshot chunks are close to the requested size for any values', () => {
     ),
     { selector: ([key]) => key, maxLength: 60 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(pairs, (unsorted) => {
       const sorted = unsorted
         .map(([key, value]): Pair => [`k${key}`, value])

@@ -45,7 +45,7 @@ test('the free space is known before the first file is written', () => {
 test('freeBytes anticipates the appends and removals in progress', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-files-'));
   try {
-    t.mock.method(fs, 'statfsSync', () => ({ blocks: 100, bavail: 10, bsize: 4_096 }));
+    t.mock.method(fs, 'statfsSync', () => ({ blocks: 100, bavail: 10, frsize: 4_096 }));
     const files = filesIn(directory);
     files.open('one', 0)?.append(chunk);
     assert.equal(files.freeBytes(), 40_960 - chunk.length);
@@ -76,7 +76,7 @@ test('freeBytes counts each block once while a large file is being freed', async
   t.mock.method(fs, 'statfsSync', () => ({
     blocks: diskBytes / 4_096,
     bavail: (diskBytes - usedBytes) / 4_096,
-    bsize: 4_096,
+    frsize: 4_096,
   }));
   t.mock.method(fs, 'ftruncate', (_: number, size: number, done: (error: null) => void) => {
     reported.push(files.freeBytes());

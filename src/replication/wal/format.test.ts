@@ -73,7 +73,7 @@ function scanOf(segment: Uint8Array, id: number) {
   return { records: [...scan.records()], strays: [...scan.strays()], end: scan.end, problem: scan.problem };
 }
 
-test('every record round-trips with its durable position', () => {
+test('every record round-trips with its durable position', async () => {
   const property = fc.property(fc.array(records, { minLength: 1, maxLength: 8 }), (list) => {
     const segment = segmentOf(list);
     const scan = scanOf(segment, ID);
@@ -89,7 +89,7 @@ test('every record round-trips with its durable position', () => {
       list.reduce((sum, record) => sum + recordBytes(record), 0),
     );
   });
-  fc.assert(property, { seed: 7, numRuns: 300 });
+  await fc.assert(property, { seed: 7, numRuns: 300 });
 });
 
 test('a completely full segment is read to its end', () => {

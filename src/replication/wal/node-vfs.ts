@@ -158,7 +158,7 @@ function checkSpace(directory: string, size: number, done: Done): void {
       return;
     }
     // If the free space is unknown, the preallocation itself detects a full disk.
-    const free = freeBytes(directory, space);
+    const free = freeBytes(space);
     const message = `ENOSPC: the disk is full in ${directory}: it has ${free} bytes left, but ${size} are needed`;
     done(free >= size ? null : Object.assign(new Error(message), { code: 'ENOSPC' }));
   });

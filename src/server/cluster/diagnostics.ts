@@ -106,7 +106,7 @@ export class Diagnostics {
       const space = statfsSync(dataDirectory);
       // The used blocks have the same unit as the available ones.
       space.bavail = space.blocks - space.bfree;
-      const usedBytes = freeBlockBytes(dataDirectory, space);
+      const usedBytes = freeBlockBytes(space);
       const ownBytes = wal.bytesOnDisk + store.bytesOnDisk + (store.pinned?.bytes ?? 0);
       if (usedBytes === Infinity) return undefined;
       const { cacheBytes } = machine.space;
@@ -147,7 +147,7 @@ export class Diagnostics {
     const { proposals, reads } = replica.requests.measures;
     statfs(dataDirectory).then(
       (space) => {
-        this.diskFreeBytes = freeBytes(dataDirectory, space);
+        this.diskFreeBytes = freeBytes(space);
         this.inodes = { used: space.files - space.ffree, limit: space.files };
       },
       () => (this.diskFreeBytes = null),

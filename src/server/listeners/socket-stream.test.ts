@@ -30,7 +30,7 @@ test('a small reply that the kernel cannot accept at once is reported when it is
   const flushed = new Promise<void>(
     (resolve) => (stream.onSent = () => stream.unsentBytes === 0 && resolve()),
   );
-  client.on('data', (chunk) => (bytes -= chunk.length));
+  client.on('data', (chunk: Buffer) => (bytes -= chunk.length));
   await flushed;
   stream.end();
   await once(client, 'end');
@@ -95,14 +95,14 @@ async function readPart(t: TestContext, chunkBytes: number): Promise<void> {
     };
   });
   const chunks: Buffer[] = [];
-  client.on('data', (chunk) => {
+  client.on('data', (chunk: Buffer) => {
     chunks.push(chunk);
     if (chunks.reduce((sum, { length }) => sum + length, 0) > 12 * MIB) client.pause();
   });
   await sent;
   assert.ok(stream.unsentBytes > 0, 'progress is reported before all data is flushed');
   client.removeAllListeners('data');
-  client.on('data', (chunk) => chunks.push(chunk)).resume();
+  client.on('data', (chunk: Buffer) => chunks.push(chunk)).resume();
   await once(client, 'end');
   const received = Buffer.concat(chunks);
   assert.equal(received.length, long.length + 4);

@@ -131,7 +131,7 @@ export class SocketStream implements ClientStream {
   }
 
   #serveBytes(handler: StreamHandler): void {
-    this.#socket.on('data', (chunk) => {
+    this.#socket.on('data', (chunk: Buffer) => {
       countChunk(chunk);
       handler.received(chunk);
     });
@@ -141,7 +141,9 @@ export class SocketStream implements ClientStream {
   #serveEither(handler: StreamHandler, http1: Http1Server, first: Buffer): void {
     const { otherPrefix } = http1;
     if (first.length < otherPrefix.length) {
-      this.#socket.once('data', (chunk) => this.#serveEither(handler, http1, Buffer.concat([first, chunk])));
+      this.#socket.once('data', (chunk: Buffer) =>
+        this.#serveEither(handler, http1, Buffer.concat([first, chunk])),
+      );
     } else if (otherPrefix.length > 0 && otherPrefix.equals(first.subarray(0, otherPrefix.length))) {
       this.#readDirectly(handler, first.length);
       this.#serveBytes(handler);

@@ -10,13 +10,8 @@ test('a server has client threads only if its configuration asks for them', () =
   assert.deepEqual([{}, { clientThreads: 3 }].map(threadsOf), [0, 3]);
 });
 
-test('the port sharing method depends on Node.js and the OS; without one, only one client thread is allowed', () => {
-  const versions = ['20.20.2', '22.11.0', '22.12.0', '23.0.0', '23.1.0', '26.1.0'];
-  assert.deepEqual(
-    versions.map((version) => portSharing(version, 'linux')),
-    ['copy', 'copy', 'reuse', 'copy', 'reuse', 'reuse'],
-  );
-  assert.deepEqual([portSharing('26.1.0', 'darwin'), portSharing('26.1.0', 'win32')], ['copy', 'none']);
+test('the port sharing method depends on the OS; without one, only one client thread is allowed', () => {
+  assert.deepEqual(['linux', 'darwin', 'win32'].map(portSharing), ['reuse', 'copy', 'none']);
   checkClientThreads(1, 'none');
   checkClientThreads(5, 'copy');
   assert.throws(() => checkClientThreads(2, 'none'), { code: 'INVALID_CONFIG', message: /the maximum is 1/ });

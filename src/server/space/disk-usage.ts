@@ -34,7 +34,7 @@ export async function measureDisk(parts: DiskParts): Promise<ServerDisk> {
   const garbageBytes = take(store.bytesOnDisk - inUse);
   return {
     ...{ server: serverId, totalBytes, liveBytes, historyBytes, logBytes, garbageBytes, otherBytes: left },
-    freeBytes: space && freeBytes(dataDirectory, space),
+    freeBytes: space && freeBytes(space),
   };
 }
 

@@ -62,14 +62,14 @@ const one = (op: Op): BatchCommand => {
   return { command: 'batch', session: 1, number: 2, lowest: 2, atomic: false, ops: [op] };
 };
 
-test('a plain batch decodes to what was encoded, and its values are views of the bytes', () => {
+test('a plain batch decodes to what was encoded, and its values are views of the bytes', async () => {
   const property = fc.property(batch, (command) => {
     const encoded = encode(command);
     const decoded = decodeCommand(encoded);
     assert.deepEqual(decoded, command);
     for (const op of decoded.ops) if ('value' in op) assert.equal(op.value.buffer, encoded.buffer);
   });
-  fc.assert(property, { seed: 1, numRuns: 500 });
+  await fc.assert(property, { seed: 1, numRuns: 500 });
 });
 
 test('the log encoding of a plain batch does not change', () => {
@@ -98,7 +98,7 @@ test('the log encoding of a plain batch does not change', () => {
   assert.deepEqual(decodeCommand(Buffer.from(stored, 'hex')), command);
 });
 
-test('a plain batch that is truncated or has trailing bytes is rejected', () => {
+test('a plain batch that is truncated or has trailing bytes is rejected', async () => {
   const property = fc.property(batch, (command) => {
     const encoded = encode(command);
     for (let length = 1; length < encoded.length; length++) {
@@ -106,7 +106,7 @@ test('a plain batch that is truncated or has trailing bytes is rejected', () => 
     }
     assert.equal(decodePlainBatch(Buffer.concat([encoded, Buffer.of(0)])), null);
   });
-  fc.assert(property, { seed: 2, numRuns: sample(100) });
+  await fc.assert(property, { seed: 2, numRuns: sample(100) });
 });
 
 /** A batch has exactly one encoding, so whatever decodes must encode back to the same bytes. */
@@ -123,7 +123,7 @@ function decodesToItselfOrNothing(bytes: Buffer): boolean {
   return true;
 }
 
-test('flipping any bit yields either another valid batch or a rejection', largeCase, () => {
+test('flipping any bit yields either another valid batch or a rejection', largeCase, async () => {
   let others = 0;
   const property = fc.property(batch, (command) => {
     // The time of this test is quadratic in the size of the batch.
@@ -135,15 +135,15 @@ test('flipping any bit yields either another valid batch or a rejection', largeC
       if (decodesToItselfOrNothing(flipped)) others++;
     }
   });
-  fc.assert(property, { seed: 3, numRuns: 8 });
+  await fc.assert(property, { seed: 3, numRuns: 8 });
   assert.ok(others > 0);
 });
 
-test('random bytes are either a valid batch or rejected', () => {
+test('random bytes are either a valid batch or rejected', async () => {
   const property = fc.property(fc.uint8Array({ maxLength: 60 }), (rest) => {
     decodesToItselfOrNothing(Buffer.concat([Buffer.of(PLAIN_BATCH), rest]));
   });
-  fc.assert(property, { seed: 4, numRuns: 5_000 });
+  await fc.assert(property, { seed: 4, numRuns: 5_000 });
 });
 
 test('out-of-range or non-canonical numbers make a batch malformed', () => {

@@ -29,13 +29,13 @@ const view = fc.record({
   value: fc.uint8Array().map((value) => Buffer.from(value)),
 });
 
-test('a record decodes to what was encoded', () => {
+test('a record decodes to what was encoded', async () => {
   const property = fc.property(view, (record) => {
     const encoded = encodeRecord(record);
     assert.deepEqual({ ...decodeRecord(encoded) }, { ...record });
     checkRecord('key', encoded);
   });
-  fc.assert(property, { seed: 10, numRuns: 300 });
+  await fc.assert(property, { seed: 10, numRuns: 300 });
 });
 
 test('the layout of a record is fixed', () => {
@@ -54,14 +54,14 @@ test('the layout of a record is fixed', () => {
   assert.equal(hex(timed, { hasHistory: false }), [first, ...fields, '01', end, '616263'].join(''));
 });
 
-test('appending to a record gives the same bytes as encoding the longer value', () => {
+test('appending to a record gives the same bytes as encoding the longer value', async () => {
   const property = fc.property(view, fc.uint8Array(), fc.maxSafeNat(), (record, tail, version) => {
     const old = encodeRecord(record);
     const longer = appendToRecord(old, version, tail);
     const value = Buffer.concat([record.value, tail]);
     assert.deepEqual(longer, encodeRecord({ ...record, version, value }, old));
   });
-  fc.assert(property, { seed: 11, numRuns: 300 });
+  await fc.assert(property, { seed: 11, numRuns: 300 });
 });
 
 /** All combinations of the properties that require the long header. */
@@ -72,7 +72,7 @@ const form = fc.record({
   isSameChange: fc.boolean(),
 });
 
-test("a record's history stays exact for large change counts and across header formats", () => {
+test("a record's history stays exact for large change counts and across header formats", async () => {
   const start = fc.record({
     created: fc.integer({ min: 1, max: 2 ** 52 }),
     changes: fc.constantFrom(1, 2 ** 32 - 1, 2 ** 40, 2 ** 53 - 1 - 20),
@@ -95,16 +95,16 @@ test("a record's history stays exact for large change counts and across header f
       assert.deepEqual({ expiresAtMs, lease }, ends);
     }
   });
-  fc.assert(property, { seed: 13, numRuns: 500 });
+  await fc.assert(property, { seed: 13, numRuns: 500 });
 });
 
-test('numbers encoded in keys sort numerically', () => {
+test('numbers encoded in keys sort numerically', async () => {
   const property = fc.property(fc.maxSafeNat(), fc.maxSafeNat(), (a, b) => {
     assert.equal(sortableNumber(a) < sortableNumber(b), a < b);
     assert.equal(sortableNumber(a).length, 8);
     assert.equal(parseSortableNumber(`xx${sortableNumber(a)}y`, 2), a);
   });
-  fc.assert(property, { seed: 12, numRuns: 500 });
+  await fc.assert(property, { seed: 12, numRuns: 500 });
 });
 
 test('the transient record allocator reuses its buffer and returns the requested length', () => {

@@ -99,7 +99,7 @@ test('twenty thousand different records produce no hash collision', () => {
   assert.equal(seen.size, 20_000);
 });
 
-test('the hash depends only on the final state, not on the order of changes', () => {
+test('the hash depends only on the final state, not on the order of changes', async () => {
   const key = fc.constantFrom('a', 'b', 'c', 'd');
   const value = fc.option(
     fc.string({ maxLength: 3 }).map((text) => record(text)),
@@ -116,7 +116,7 @@ test('the hash depends only on the final state, not on the order of changes', ()
     for (const [key, stored] of [...model].toReversed()) fresh.replaceRecord(key, undefined, stored);
     assert.equal(hash.digest([]), fresh.digest([]));
   });
-  fc.assert(property, { seed: 7, numRuns: 200 });
+  await fc.assert(property, { seed: 7, numRuns: 200 });
 });
 
 test('adding and then removing an item restores the hash', () => {

@@ -148,7 +148,7 @@ function compare(machine: KvStateMachine, model: NaiveModel): number {
   return events.length;
 }
 
-test('every retained version matches the model, whatever happened after it', () => {
+test('every retained version matches the model, whatever happened after it', async () => {
   let compared = 0;
   let compacted = 0;
   /** Small enough that old versions are compacted from time to time. */
@@ -186,7 +186,7 @@ test('every retained version matches the model, whatever happened after it', () 
     const other = open(options, opened.storage.copy(), limits);
     assert.equal(compare(other.machine, model), opened.machine.version + 1 - opened.machine.oldestVersion);
   });
-  fc.assert(property, { seed: 22, numRuns: runs });
+  await fc.assert(property, { seed: 22, numRuns: runs });
   assert(compared >= 10 * runs, `only ${compared} old versions were compared`);
   assert(compacted >= runs, `only ${compacted} versions were compacted`);
 });

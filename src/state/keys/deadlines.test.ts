@@ -83,7 +83,7 @@ function recomputedDeadline({ machine, storage }: Opened, isPrepared: boolean): 
   return open(options, Object.assign(storage.copy(), { isPrepared })).machine.nextDeadlineMs();
 }
 
-test('the cached next deadline always equals a freshly computed one', () => {
+test('the cached next deadline always equals a freshly computed one', async () => {
   let changes = 0;
   const property = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
     const opened = open(options);
@@ -114,6 +114,6 @@ test('the cached next deadline always equals a freshly computed one', () => {
       before = next;
     }
   });
-  fc.assert(property, { seed: 7, numRuns: sample(150) });
+  await fc.assert(property, { seed: 7, numRuns: sample(150) });
   assert(changes > sample(1_000), `the deadline changed only ${changes} times`);
 });

@@ -148,7 +148,7 @@ test('the deadline command removes the expired keys', () => {
   assert.deepEqual(machine.apply(machine.deadlineCommand(), 50), { status: 'expired', keys: 1, sessions: 0 });
 });
 
-test('the expiry index reports the earliest time correctly after random additions and removals', () => {
+test('the expiry index reports the earliest time correctly after random additions and removals', async () => {
   const entry = fc.record({
     atMs: fc.nat(30).map((n) => n * 2 ** 31),
     key: fc.constantFrom('a', 'b', '\xff'),
@@ -180,7 +180,7 @@ test('the expiry index reports the earliest time correctly after random addition
       assert.equal(index.nextAfterMs(stampMs), first(stampMs));
     }
   });
-  fc.assert(property, { seed: 4, numRuns: 500 });
+  await fc.assert(property, { seed: 4, numRuns: 500 });
 });
 
 test('finding the earliest expiry time does not rescan deleted entries', () => {

@@ -141,7 +141,7 @@ function watched(machine: KvStateMachine): Map<string, string[]> {
   return histories;
 }
 
-test('the pace of removal is invisible to readers, writers and watchers, even across restarts', () => {
+test('the pace of removal is invisible to readers, writers and watchers, even across restarts', async () => {
   const options: Partial<KvOptions> = { sessionTtlMs: 1e12, purgedRecordsMax: 1 };
   let waited = 0;
   const property = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
@@ -182,6 +182,6 @@ test('the pace of removal is invisible to readers, writers and watchers, even ac
     assert.equal(steady.keyCount, atOnce.keyCount);
     assert.deepEqual(watched(steady), watched(atOnce));
   });
-  fc.assert(property, { seed: 5, numRuns: runs });
+  await fc.assert(property, { seed: 5, numRuns: runs });
   assert(waited > runs, `keys waited for their removal ${waited} times`);
 });

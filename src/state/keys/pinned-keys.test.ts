@@ -145,7 +145,7 @@ test('the memory held by pins is bounded, and the oldest pin ends first', () => 
   assert.equal(pinned.bytes, 0);
 });
 
-test('any number of pins, created and released in any order, each show the keys as they were', () => {
+test('any number of pins, created and released in any order, each show the keys as they were', async () => {
   const keys = ['a', 'b', 'c', 'd', 'e\xff'];
   const op = allOps({
     key: fc.constantFrom(...keys),
@@ -195,7 +195,7 @@ test('any number of pins, created and released in any order, each show the keys 
     for (const { pin } of pins) pin.end('enough');
     assert.equal(machine.pinned.bytes, 0);
   });
-  fc.assert(property, { seed: 31, numRuns: sample(150) });
+  await fc.assert(property, { seed: 31, numRuns: sample(150) });
 });
 
 test('a server with little memory keeps few records for a pin, and reads the others from the history', () => {

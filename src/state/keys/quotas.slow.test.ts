@@ -180,7 +180,7 @@ const SWAP = [
   { ops: [remove('a/b/1'), set('a/5', '')], atomic: true },
 ];
 
-test('during incremental counting, every change is counted once and no write exceeds a quota', () => {
+test('during incremental counting, every change is counted once and no write exceeds a quota', async () => {
   const property = fc.property(fc.array(action, { maxLength: 60, size: 'max' }), (actions) => {
     const bench = new Bench();
     for (const prefix of new Set(Object.values(METERS).flat())) bench.quota(prefix, {});
@@ -215,7 +215,7 @@ test('during incremental counting, every change is counted once and no write exc
       assert.deepEqual({ isCounted, ...used }, { isCounted: true, keys: own.length, bytes });
     }
   });
-  fc.assert(property, {
+  await fc.assert(property, {
     seed: 41,
     examples: [[SWAP]],
     numRuns: byTier(200, 2_000, 5_000),

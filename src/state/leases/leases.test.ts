@@ -348,7 +348,7 @@ test('a client-chosen lease name is unique among live leases and is never assign
   checkSaved(opened);
 });
 
-test('a lease survives encoding with any combination of optional fields', () => {
+test('a lease survives encoding with any combination of optional fields', async () => {
   const leases: fc.Arbitrary<Lease> = fc.record(
     {
       ttlMs: fc.maxSafeNat(),
@@ -360,7 +360,7 @@ test('a lease survives encoding with any combination of optional fields', () => 
     },
     { requiredKeys: ['ttlMs', 'expiresAtMs', 'owner'], noNullPrototype: true },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(leases, (lease) => assert.deepEqual(decodeLease(encodeLease(lease)), lease)),
     { seed: 1, numRuns: 300 },
   );

@@ -140,7 +140,7 @@ test('a large change log is saved in several segments', () => {
   assert(Math.max(...sizes) < 70_000);
 });
 
-test('the timing of saves does not affect which events are kept', () => {
+test('the timing of saves does not affect which events are kept', async () => {
   const step = fc.oneof(
     { weight: 8, arbitrary: fc.record({ kind: fc.constant('put' as const), bytes: fc.nat(400) }) },
     { weight: 1, arbitrary: fc.record({ kind: fc.constant('save' as const) }) },
@@ -173,7 +173,7 @@ test('the timing of saves does not affect which events are kept', () => {
     for (const [, bytes] of storage.range({ start: 'c', end: 'd' }))
       assert.notEqual(countChanges(bytes), null);
   });
-  fc.assert(property, { seed: 5, numRuns: 200 });
+  await fc.assert(property, { seed: 5, numRuns: 200 });
 });
 
 test('a damaged or missing segment is detected', () => {
@@ -248,7 +248,7 @@ test('an empty stored segment is tolerated and replaced', () => {
   assert.deepEqual(restarted.read(1, 10), log.read(1, 10));
 });
 
-test('a segment round-trips, and garbage is recognized without throwing', () => {
+test('a segment round-trips, and garbage is recognized without throwing', async () => {
   const key = fc
     .uint8Array({ minLength: 1, maxLength: 20 })
     .map((key) => Buffer.from(key).toString('latin1'));
@@ -278,5 +278,5 @@ test('a segment round-trips, and garbage is recognized without throwing', () => 
       if (count !== null) assert.equal(decodeSegment(bytes).length, count);
     }
   });
-  fc.assert(property, { seed: 6, numRuns: 300 });
+  await fc.assert(property, { seed: 6, numRuns: 300 });
 });

@@ -97,7 +97,7 @@ test("a record's history has the version that created the key and its number of 
   assert.deepEqual(history(opened, 'a'), { created: version + 3, changes: 1, modified: version + 3 });
 });
 
-test('records written by one atomic batch carry the version of its last change', () => {
+test('records written by one atomic batch carry the version of its last change', async () => {
   const keys = ['a', 'b', 'c'];
   const op = fc.record({
     key: fc.constantFrom(...keys),
@@ -135,5 +135,5 @@ test('records written by one atomic batch carry the version of its last change',
     run(opened.machine, { command: 'expire' }, 1);
     checkSaved(opened);
   });
-  fc.assert(property, { seed: 31, numRuns: sample(300) });
+  await fc.assert(property, { seed: 31, numRuns: sample(300) });
 });

@@ -98,7 +98,7 @@ const observe = (machine: KvStateMachine, stampMs = 0): unknown => ({
   changes: [1, machine.version - 3].map((from) => machine.past.changes(from, 1_000)),
 });
 
-test('replicas that save and restart at different points return the same replies and reach the same state', () => {
+test('replicas that save and restart at different points return the same replies and reach the same state', async () => {
   const property = fc.property(log, (entries) => {
     const { machine: steady } = open(options);
     const saving = open(options);
@@ -119,10 +119,10 @@ test('replicas that save and restart at different points return the same replies
       assert.deepEqual(observe(restarting.machine, stampMs), seen);
     }
   });
-  fc.assert(property, { seed: 8, numRuns: sample(60) });
+  await fc.assert(property, { seed: 8, numRuns: sample(60) });
 });
 
-test('the incremental hash matches the stored state after every command', () => {
+test('the incremental hash matches the stored state after every command', async () => {
   const property = fc.property(log, (entries) => {
     const opened = open(options);
     let stampMs = 0;
@@ -132,10 +132,10 @@ test('the incremental hash matches the stored state after every command', () => 
       checkSaved(opened);
     }
   });
-  fc.assert(property, { seed: 9, numRuns: sample(60) });
+  await fc.assert(property, { seed: 9, numRuns: sample(60) });
 });
 
-test('the random logs cover every reply and result status', () => {
+test('the random logs cover every reply and result status', async () => {
   const seen = new Set<string>();
   const property = fc.property(log, (entries) => {
     const { machine } = open(options);
@@ -147,7 +147,7 @@ test('the random logs cover every reply and result status', () => {
       if (reply.status === 'ok') for (const { status } of reply.results) seen.add(`result ${status}`);
     }
   });
-  fc.assert(property, { seed: 8, numRuns: 250 });
+  await fc.assert(property, { seed: 8, numRuns: 250 });
   const replies = [
     'ok',
     'registered',

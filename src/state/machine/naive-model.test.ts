@@ -110,7 +110,7 @@ function compare({ machine }: Opened, model: NaiveModel): void {
   assert.deepEqual(watched(machine), stored);
 }
 
-test('the state machine matches a naive model under random operations and restarts', () => {
+test('the state machine matches a naive model under random operations and restarts', async () => {
   const met = new Set<string>();
   const property = fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
     const model = new NaiveModel();
@@ -168,6 +168,6 @@ test('the state machine matches a naive model under random operations and restar
     const stored = [...opened.storage.range({ start: 'k', end: 'l' })].length;
     assert.equal(stored, opened.machine.keyCount, 'all flushed records were purged');
   });
-  fc.assert(property, { seed: 21, numRuns: runs });
+  await fc.assert(property, { seed: 21, numRuns: runs });
   assert(met.size >= 50, `only ${met.size} kinds of results were covered`);
 });

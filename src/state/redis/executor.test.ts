@@ -165,7 +165,7 @@ test('the requests of a batch see neither the changes of a failed one nor what a
   }
 });
 
-test('a plain SET has the same reply and effect as one in a MULTI block', () => {
+test('a plain SET has the same reply and effect as one in a MULTI block', async () => {
   const key = fc.constantFrom('a', 'b', 'k'.repeat(8_193), 'k'.repeat(8_194));
   const value = fc.constantFrom('', 'x', 'x'.repeat(2_000), 'x'.repeat(2_001));
   const expiry = fc.tuple(
@@ -213,7 +213,7 @@ test('a plain SET has the same reply and effect as one in a MULTI block', () => 
       }
     },
   );
-  fc.assert(property, { seed: 47, numRuns: sample(100) });
+  await fc.assert(property, { seed: 47, numRuns: sample(100) });
 });
 
 test('a batch stores each page once, even if it deletes other collections in between', (t) => {

@@ -8,7 +8,7 @@ interface Item extends Linked<Item> {
   readonly id: number;
 }
 
-test('the list keeps its items in push order under random pushes and removals', () => {
+test('the list keeps its items in push order under random pushes and removals', async () => {
   const steps = fc.array(fc.nat(5), { maxLength: 60 });
   const property = fc.property(steps, (ids) => {
     const list = new RecencyList<Item>();
@@ -29,5 +29,5 @@ test('the list keeps its items in push order under random pushes and removals', 
       assert.deepEqual(order, model);
     }
   });
-  fc.assert(property, { seed: 13, numRuns: 300 });
+  await fc.assert(property, { seed: 13, numRuns: 300 });
 });

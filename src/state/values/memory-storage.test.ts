@@ -12,7 +12,7 @@ const step = fc.oneof(
   { weight: 2, arbitrary: fc.record({ kind: fc.constant('delete' as const), key }) },
 );
 
-test('a range matches a sorted list of the entries, in both directions', () => {
+test('a range matches a sorted list of the entries, in both directions', async () => {
   const ranges = fc.record({
     start: key,
     end: key,
@@ -42,7 +42,7 @@ test('a range matches a sorted list of the entries, in both directions', () => {
       assert.deepEqual([...storage.range(options)], expected);
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 40 });
+  await fc.assert(property, { seed: 1, numRuns: 40 });
 });
 
 test('keys compare as bytes', () => {

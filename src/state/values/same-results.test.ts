@@ -48,7 +48,7 @@ const show = (found: unknown): string =>
     return raw instanceof Uint8Array ? Buffer.from(raw).toString('latin1') : value;
   });
 
-test('a machine with value files gives the same results, history and hash as one without', () => {
+test('a machine with value files gives the same results, history and hash as one without', async () => {
   let retained = 0;
   const common = { purgedRecordsMax: 2, eagerKeysMax: 1, changeLogBytesMax: 0, sessionTtlMs: 1e12 };
   const options = { ...common, separatedBytesMin: 40, valueFileBytesMin: 500 };
@@ -81,7 +81,7 @@ test('a machine with value files gives the same results, history and hash as one
     assert.equal(contents(opened.machine, from), contents(expected, from));
     retained += getSaved(opened.storage).retained.next;
   });
-  fc.assert(property, { seed: 34, numRuns: runs });
+  await fc.assert(property, { seed: 34, numRuns: runs });
   assert.ok(retained > 3 * runs, `the history referred to only ${retained} values`);
 });
 

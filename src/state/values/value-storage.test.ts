@@ -44,7 +44,7 @@ const step = fc.oneof(
   { weight: 3, arbitrary: fc.constantFrom('checkpoint' as const, 'restart' as const, 'defragment' as const) },
 );
 
-test('the storage behaves like a map, wherever collection is interrupted, and its files stay bounded', () => {
+test('the storage behaves like a map, wherever collection is interrupted, and its files stay bounded', async () => {
   let recalled = 0;
   let collected = 0;
   const property = fc.property(fc.array(step, { maxLength: 150, size: 'max' }), (steps) => {
@@ -115,7 +115,7 @@ test('the storage behaves like a map, wherever collection is interrupted, and it
     recalled += retained.length;
     collected += nextFile - 1 - files.length;
   });
-  fc.assert(property, { seed: 34, numRuns: runs });
+  await fc.assert(property, { seed: 34, numRuns: runs });
   assert.ok(
     recalled > runs && collected > runs,
     `only ${recalled} values and ${collected} files were covered`,

@@ -293,9 +293,9 @@ const suites: [name: string, kinds: OperationKind[], runs: number][] = [
 ];
 
 for (const [name, kinds, numRuns] of suites) {
-  test(`${name}: the verdict matches brute force on thousands of small histories`, () => {
+  test(`${name}: the verdict matches brute force on thousands of small histories`, async () => {
     const verdicts = { ok: 0, illegal: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(operations(kinds), (sample) => {
         const expected = isLegal(sample, name === 'versioned' ? 8 : 0) ? 'ok' : 'illegal';
         verdicts[expected]++;

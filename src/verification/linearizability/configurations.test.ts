@@ -28,8 +28,8 @@ function encodingOf(bitset: Bitset): number[] {
 
 const members = fc.uniqueArray(fc.nat(SIZE - 1), { maxLength: SIZE });
 
-test("a set's hash and encoding depend only on its members", () => {
-  fc.assert(
+test("a set's hash and encoding depend only on its members", async () => {
+  await fc.assert(
     fc.property(members, members, (wanted, passing) => {
       const direct = bitsetOf(wanted);
       const detour = bitsetOf(wanted.toReversed(), passing);
@@ -40,8 +40,8 @@ test("a set's hash and encoding depend only on its members", () => {
   );
 });
 
-test('different sets have different encodings', () => {
-  fc.assert(
+test('different sets have different encodings', async () => {
+  await fc.assert(
     fc.property(members, fc.nat(SIZE - 1), (wanted, member) => {
       const other = wanted.includes(member) ? wanted.filter((each) => each !== member) : [...wanted, member];
       assert.notDeepEqual(encodingOf(bitsetOf(wanted)), encodingOf(bitsetOf(other)));
@@ -54,10 +54,10 @@ test('a set that is full up to some point has a short encoding', () => {
   assert.ok(encodingOf(bitsetOf(Array.from({ length: 101 }, (_, i) => i))).length <= 3);
 });
 
-test('a configuration is new exactly once, whichever part of it differs', () => {
+test('a configuration is new exactly once, whichever part of it differs', async () => {
   const seen = new ConfigurationSet(2 * new Bitset(SIZE).encodedLengthMax);
   const known = new Set<string>();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(40), fc.nat(40), fc.nat(3), (mandatory, optional, state) => {
       // The set contains all numbers up to some point, and one number beyond it.
       const placed = [...Array(mandatory).keys(), mandatory + 2];

@@ -152,8 +152,8 @@ test('a transaction takes its keys from its conditions and steps, and has a resu
     assert.throws(() => parse({ ...transaction, ...fields }), message, JSON.stringify(fields));
 });
 
-test('any bytes survive as keys and values', () => {
-  fc.assert(
+test('any bytes survive as keys and values', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array(), fc.uint8Array(), fc.string({ unit: 'binary' }), (key, value, client) => {
       const operation = { client: `c${client}`, kind: 'put', callMs: 0, returnMs: 1, outcome: 'ok' } as const;
       const texts = { key: textOfBytes(key), value: textOfBytes(value) };

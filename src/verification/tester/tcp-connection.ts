@@ -37,7 +37,7 @@ export class Connection {
     this.#clock = clock;
     this.#reader = new ReplyReader(dialect);
     socket.setNoDelay(true);
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       this.#replies.push(...this.#reader.push(chunk));
       this.#wake();
     });

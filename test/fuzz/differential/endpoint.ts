@@ -82,7 +82,7 @@ export class Call {
 
 export class Endpoint {
   readonly #port: number;
-  readonly #agent = new Agent({ keepAlive: true, noDelay: true });
+  readonly #agent = new Agent({ keepAlive: true });
   #session: ClientHttp2Session | null = null;
 
   constructor(port: number) {

@@ -127,7 +127,7 @@ export class FuzzedServer {
     };
     const chunks: Buffer[] = [];
     socket.on('error', () => undefined);
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       chunks.push(chunk);
       if (handshake?.isAnswered(chunk) === true) send();
       else if (isComplete?.(chunk) === true) socket.destroy();

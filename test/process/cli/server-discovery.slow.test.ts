@@ -162,7 +162,7 @@ test('status reports a server that is too old to describe itself on its client p
   const old = createServer((socket) => {
     const frames = new FrameDecoder(1_000);
     let [receivedBytes, answered] = [0, 0];
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       frames.push(chunk.subarray(Math.max(0, RPC_PREAMBLE.length - receivedBytes)));
       receivedBytes += chunk.length;
       while (answered < responses.length && frames.next() !== null) socket.write(responses[answered++]!);

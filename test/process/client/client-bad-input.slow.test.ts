@@ -191,7 +191,7 @@ test('the client handles bad input and unusual servers', async (t) => {
       cutAfter += 47;
       void RawSocket.connect(ClientPort).then(({ socket: upstream }) => {
         const relay = (from: Socket, to: Socket): void => {
-          from.on('data', (chunk) => {
+          from.on('data', (chunk: Buffer) => {
             to.write(chunk.subarray(0, left));
             left -= chunk.length;
             if (left > 0) return;

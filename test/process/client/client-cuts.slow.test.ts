@@ -51,7 +51,7 @@ async function cuttingProxy(port: number, direction: Direction, bytes: number) {
 
 function relay(from: Socket, to: Socket, bytesMax: number): void {
   let left = bytesMax;
-  from.on('data', (chunk) => {
+  from.on('data', (chunk: Buffer) => {
     // Close only after the forwarded bytes have been written, so that they arrive.
     to.write(chunk.subarray(0, left), () => {
       if (left > 0) return;

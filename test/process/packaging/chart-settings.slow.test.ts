@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { Ajv } from 'ajv';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parse } from 'yaml';
 import { KvraftError } from '#dist/common/errors.js';
 import { parseConfig } from '#dist/server/config/config.js';
@@ -138,7 +138,7 @@ const validatorOf = (part: object): ((value: unknown) => boolean) => new Ajv({ s
 
 describe('the Helm chart', { skip: whyWithout('helm') }, () => {
   test('accepts the same settings as a server', async () => {
-    const samples = fc.sample(configs, { seed: 1, numRuns: 3_000 });
+    const samples = await fc.sample(configs, { seed: 1, numRuns: 3_000 });
     const all = [...new Map(samples.map((config) => [JSON.stringify(config), config])).values()];
     const passesSchema = validatorOf(schema.properties.config);
     for (const config of all.filter((each) => !passesSchema(each)))

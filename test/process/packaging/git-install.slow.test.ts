@@ -11,5 +11,5 @@ test('the package builds and runs when it is installed from git', async (context
   context.after(() => rmSync(folder, { recursive: true, force: true }));
   const { client } = await pack(folder);
   const project = await install(folder, 'git', `git+${pathToFileURL(root).href}`);
-  await assertRuns(project, await installClient(folder, client), process.execPath);
+  await assertRuns(project, await installClient(folder, client));
 });

@@ -7,7 +7,7 @@ import { Authority } from '../../support/common/tls/authority.ts';
 import { openTls } from '#dist/common/tls/open-tls.js';
 import { assertRuns, install, installClient, pack, run } from '../../support/installed.ts';
 import { root } from '../../support/root.ts';
-import { nodes, otherRuntimes, skipWithout } from '../../support/platforms.ts';
+import { otherRuntimes, skipWithout } from '../../support/platforms.ts';
 import { ProcessCluster } from '../../support/processes.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
@@ -17,7 +17,7 @@ let project: string;
 let application: string;
 before(async () => {
   const { whole, client } = await pack(folder);
-  project = await install(folder, 'whole', whole, '@types/node@20');
+  project = await install(folder, 'whole', whole, '@types/node@26');
   application = await installClient(folder, client);
 });
 
@@ -32,12 +32,7 @@ test("a TypeScript program compiles against the package's types and runs", async
   assert.equal(await run(project, process.execPath, ['dist/main.js']), 'hello from a program\n');
 });
 
-for (const { name, file } of nodes) {
-  const skip = skipWithout(file);
-  test(`the package runs a cluster on ${name}, with its commands and its client`, { skip }, () =>
-    assertRuns(project, application, file),
-  );
-}
+test('the package runs a cluster, with its commands and its client', () => assertRuns(project, application));
 
 for (const { name, file, args } of otherRuntimes) {
   test(`the client works in ${name}, also with TLS`, { skip: skipWithout(file) }, async () => {

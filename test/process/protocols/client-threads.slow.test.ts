@@ -13,7 +13,6 @@ import { connect, createServer } from 'kvraft';
 import { Authority } from '../../support/common/tls/authority.ts';
 import { openTls } from '#dist/common/tls/open-tls.js';
 import { readMetric } from '../../support/metrics.ts';
-import { nodes, skipWithout } from '../../support/platforms.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { RawSocket } from '../../support/raw-socket.ts';
@@ -24,15 +23,6 @@ const authority = await Authority.create(folder);
 const files = await authority.issue('server', { hosts: ['127.0.0.1'] });
 const ca = readFileSync(files.ca);
 
-/** Node.js versions differ in how threads share a listening port. */
-const counts = [
-  { clientThreads: 1, name: process.version, node: process.execPath, skip: false },
-  { clientThreads: 3, name: process.version, node: process.execPath, skip: false },
-  ...nodes
-    .slice(1)
-    .map(({ name, file }) => ({ clientThreads: 2, name, node: file, skip: skipWithout(file) })),
-];
-
 /** Starts one server with one client thread. */
 async function startWithThread(ports = {}): Promise<ProcessCluster> {
   const cluster = await ProcessCluster.create(1, { clientThreads: 1 }, () => ports);
@@ -41,12 +31,11 @@ async function startWithThread(ports = {}): Promise<ProcessCluster> {
   return cluster;
 }
 
-for (const { clientThreads, name, node, skip } of counts) {
-  test(`all protocols work over TLS with ${clientThreads} client threads on ${name}`, { skip }, async () => {
+for (const clientThreads of [1, 3]) {
+  test(`all protocols work over TLS with ${clientThreads} client threads`, async () => {
     const [RpcPort = 0, MemcachedPort = 0, HttpPort = 0, EtcdPort = 0] = await freePorts(4);
     const ports = { RpcPort, MemcachedPort, HttpPort, EtcdPort };
     await using cluster = await ProcessCluster.create(1, { clientThreads, tls: files }, () => ports);
-    cluster.node = node;
     const tls = await openTls(files);
     cluster.tls = tls;
     cluster.startAll();

@@ -50,12 +50,14 @@ export const peerMessages: Interface<Frame> = {
       { answer: hex(encodeRefusal('a reason')) },
       { answer: hex(encodeRefusal('a reason', 3, 'cloned')) },
       { answer: hex(encodeProcess({ id: '0123456789abcdef', pid: 7 }, { ...identity, isClone: true })) },
-      ...messageTypes.map((type) => {
-        const messages = fc.sample(messageOfType(type), { seed: 1, numRuns: 100 });
-        const frames = messages.map((message) => hex(...new MessageEncoder().encode(message)));
-        const short = frames.filter(({ length }) => length <= 2 * BYTES_MAX);
-        return { message: short.toSorted((a, b) => b.length - a.length)[0] ?? '' };
-      }),
+      ...(await Promise.all(
+        messageTypes.map(async (type) => {
+          const messages = await fc.sample(messageOfType(type), { seed: 1, numRuns: 100 });
+          const frames = messages.map((message) => hex(...new MessageEncoder().encode(message)));
+          const short = frames.filter(({ length }) => length <= 2 * BYTES_MAX);
+          return { message: short.toSorted((a, b) => b.length - a.length)[0] ?? '' };
+        }),
+      )),
     ];
   },
   async open({ build }) {

@@ -65,7 +65,7 @@ const requests: Record<ClientRequest, () => Promise<void>> = {
   finish: async () => {
     sendReport({ faults: await observer.finish() });
     await other.close();
-    process.disconnect();
+    process.disconnect?.();
   },
 };
 process.on('message', (request: ClientRequest) => {

@@ -63,7 +63,7 @@ export class RpcConnection {
     this.#lost.catch(() => undefined);
     this.#socket.write(RPC_PREAMBLE);
     this.#socket.write(encodeHello({ version: RPC_VERSION, features, clusterId: '' }));
-    this.#socket.on('data', (chunk) => {
+    this.#socket.on('data', (chunk: Buffer) => {
       frames.push(chunk);
       for (let payload = frames.next(); payload !== null; payload = frames.next()) {
         if (isWelcomed) this.#waiting.get(decodeReply(payload).id)?.(payload);

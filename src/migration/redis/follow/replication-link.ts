@@ -35,8 +35,8 @@ const INVALID_PORT = '-1';
 const VALKEY_VERSION = '9.0.0';
 
 function freeTemporaryBytes(): number {
-  const { bavail, bsize } = statfsSync(temporaryDirectory());
-  return bavail * bsize;
+  const { bavail, frsize } = statfsSync(temporaryDirectory());
+  return bavail * frsize;
 }
 
 export class ReplicationLink implements AsyncDisposable {

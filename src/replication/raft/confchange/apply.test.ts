@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { checkConfState, checkConfStep } from '../../../verification/invariants/raft-node.ts';
 import { jointVoteResult } from '../quorum.ts';
 import { change, conf } from '#test/support/replication/raft/messages.js';
@@ -60,9 +60,9 @@ test('impossible membership changes are rejected', () => {
   assert.equal(apply(conf([1, 2], { votersOutgoing: [1, 3] }), '+4'), null, 'joint already');
 });
 
-test('any change yields a well-formed configuration and valid joint transitions', () => {
+test('any change yields a well-formed configuration and valid joint transitions', async () => {
   let joint = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(anyConf, anySteps, (before, steps) => {
       const after = applyConfChange(before, steps);
       if (after === null) return;
@@ -80,11 +80,11 @@ test('any change yields a well-formed configuration and valid joint transitions'
   assert.ok(joint > 100, `${joint} joint configurations`);
 });
 
-test('§4.1, §4.3 a quorum before a change and one after it share a voter', () => {
+test('§4.1, §4.3 a quorum before a change and one after it share a voter', async () => {
   const side = fc.uniqueArray(fc.integer({ min: 1, max: 7 }));
   const wins = (of: ConfState, who: readonly MemberId[]): boolean =>
     jointVoteResult(of, (voter) => who.includes(voter)) === 'won';
-  fc.assert(
+  await fc.assert(
     fc.property(anyConf, anySteps, side, side, (before, steps, first, second) => {
       const after = applyConfChange(before, steps);
       if (after === null || !wins(before, first) || !wins(after, second)) return;
@@ -94,8 +94,8 @@ test('§4.1, §4.3 a quorum before a change and one after it share a voter', () 
   );
 });
 
-test('the last step for a member determines its role', () => {
-  fc.assert(
+test('the last step for a member determines its role', async () => {
+  await fc.assert(
     fc.property(anyConf, anySteps, (before, steps) => {
       const after = applyConfChange(before, steps);
       if (after === null) return;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { bytes, change, conf } from '#test/support/replication/raft/messages.js';
 import { decodeConfEntry, encodeConfEntry } from './encoding.ts';
 
@@ -18,7 +18,7 @@ test('a change and its resulting configuration survive an encoding round trip', 
   }
 });
 
-test('an invalid configuration entry decodes to null without throwing', () => {
+test('an invalid configuration entry decodes to null without throwing', async () => {
   const good = JSON.parse(Buffer.from(encodeConfEntry(entryOf('+4'))).toString()) as Record<string, unknown>;
   const broken: unknown[] = [
     null,
@@ -39,7 +39,7 @@ test('an invalid configuration entry decodes to null without throwing', () => {
   for (const value of broken) assert.equal(decodeConfEntry(bytes(JSON.stringify(value))), null);
   assert.equal(decodeConfEntry(new Uint8Array(0)), null);
   assert.equal(decodeConfEntry(bytes('[['.repeat(50_000))), null);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (noise) => {
       assert.equal(decodeConfEntry(noise), null);
     }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Progress } from './progress.ts';
 
 const limits = { inflightMessagesMax: 3, inflightBytesMax: 100 };
@@ -101,12 +101,12 @@ test('a member is stuck if it acknowledges nothing in flight for a whole heartbe
   assert.equal(progress.stuck, false);
 });
 
-test('the window counts exactly the unacknowledged messages', () => {
+test('the window counts exactly the unacknowledged messages', async () => {
   const move = fc.oneof(
     fc.record({ send: fc.integer({ min: 1, max: 3 }), bytes: fc.integer({ min: 0, max: 60 }) }),
     fc.record({ ack: fc.integer({ min: 0, max: 40 }) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(move, { maxLength: 60 }), (moves) => {
       const progress = replicating(0);
       let pending: { last: number; bytes: number }[] = [];

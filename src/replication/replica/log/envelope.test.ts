@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeEntry, encodeProposals, encodeRecord, type Proposal } from './envelope.ts';
 
 const proposal: fc.Arbitrary<Proposal> = fc.record(
@@ -13,8 +13,8 @@ const proposal: fc.Arbitrary<Proposal> = fc.record(
   { noNullPrototype: true },
 );
 
-test('proposals survive a round trip through a log entry', () => {
-  fc.assert(
+test('proposals survive a round trip through a log entry', async () => {
+  await fc.assert(
     fc.property(fc.array(proposal, { minLength: 1, maxLength: 8 }), (proposals) => {
       assert.deepEqual(decodeEntry(encodeProposals(proposals)), { kind: 'proposals', proposals });
     }),

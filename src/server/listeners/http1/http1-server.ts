@@ -70,9 +70,9 @@ export class Http1Server {
     const { receiveMsMax = 60_000, webSocketBytesMax } = options;
     const http = await import('node:http');
     const server = http.createServer({
-      ...(webSocketBytesMax !== undefined && {
-        IncomingMessage: upgradingOnlyToWebSocket(http.IncomingMessage),
-      }),
+      // curl and Java offer `h2c` with ordinary requests, which must still be served.
+      shouldUpgradeCallback: ({ headers }) =>
+        webSocketBytesMax !== undefined && headers.upgrade?.toLowerCase() === 'websocket',
       keepAliveTimeout: keepMsMax,
       headersTimeout: receiveMsMax,
       requestTimeout: receiveMsMax,
@@ -184,27 +184,6 @@ export class Http1Server {
     }
     socket.destroySoon();
   }
-}
-
-/**
- * Once a server listens for upgrades, Node.js treats every `Upgrade` header as one. curl and Java offer `h2c` with
- * ordinary requests, which must still be served. Node.js 20 has no option for this, but it decides by this property.
- */
-function upgradingOnlyToWebSocket(Base: typeof IncomingMessage): typeof IncomingMessage {
-  return class extends Base {
-    declare offersUpgrade: boolean;
-
-    get upgrade(): boolean {
-      return (
-        this.offersUpgrade &&
-        (this.method === 'CONNECT' || this.headers.upgrade?.toLowerCase() === 'websocket')
-      );
-    }
-
-    set upgrade(offersUpgrade: boolean) {
-      this.offersUpgrade = offersUpgrade;
-    }
-  };
 }
 
 function endInput(connection: Connection): void {

@@ -143,7 +143,7 @@ test('a thread that dies closes its connections and is replaced', async (t) => {
 });
 
 for (const sharing of ['copy', 'reuse'] as const) {
-  const skip = sharing === 'reuse' && portSharing() !== 'reuse' && 'this Node.js has no `reusePort`';
+  const skip = sharing === 'reuse' && portSharing() !== 'reuse' && 'this system has no `reusePort`';
 
   test(`several threads serve a port, and continue when one dies: ${sharing}`, { skip }, async (t) => {
     const running = await start(t, 2, { sharing });

@@ -10,12 +10,10 @@ export type PortSharing = 'reuse' | 'copy' | 'none';
 /** Operating systems that distribute connections among the sockets that share a port. */
 const dealing: ReadonlySet<string> = new Set(['linux', 'freebsd', 'sunos', 'aix']);
 
-/** `listen` has `reusePort` since Node.js 22.12 and 23.1. On Windows, sockets have no descriptors. */
-export function portSharing(node = process.versions.node, system: string = process.platform): PortSharing {
+/** On Windows, sockets have no descriptors. */
+export function portSharing(system: string = process.platform): PortSharing {
   if (system === 'win32') return 'none';
-  const [major = 0, minor = 0] = node.split('.').map(Number);
-  const isNew = major > 23 || (major === 23 && minor >= 1) || (major === 22 && minor >= 12);
-  return isNew && dealing.has(system) ? 'reuse' : 'copy';
+  return dealing.has(system) ? 'reuse' : 'copy';
 }
 
 /** Throws `INVALID_CONFIG` if this system cannot share a port among `count` client threads. */

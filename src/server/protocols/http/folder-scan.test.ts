@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { RangePage, RangeQuery } from '../../../state/keys/range.ts';
 import { FolderScan, PAGE_COST_MAX, type FolderQuery } from './folder-scan.ts';
 import { sample } from '#test/support/full.js';
@@ -73,7 +73,7 @@ test('pages that omit keys or count folders take bounded work, and never split a
   assert.deepEqual(folderScan(small, { only: 'keys' }), ['b']);
 });
 
-test('every key is listed once, either directly or through its folder', () => {
+test('every key is listed once, either directly or through its folder', async () => {
   const text = fc
     .array(fc.constantFrom('a', 'b', '/', ':', '//', '\xff'), { minLength: 1, maxLength: 5 })
     .map((parts) => parts.join(''));
@@ -84,7 +84,7 @@ test('every key is listed once, either directly or through its folder', () => {
     only: fc.constantFrom(undefined, 'keys', 'folders'),
     countMax: fc.constantFrom(undefined, 2, 7, 100),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(text, { maxLength: 80, size: 'max' }), queries, (texts, query) => {
       const { prefix, delimiters, only, countMax = 1 } = query;
       const keys = [...new Set(texts)].sort();

@@ -43,8 +43,8 @@ function oneByOne(requests: readonly string[]): string {
   return client.stream.received;
 }
 
-test('replies match sequential execution however requests are pipelined, split and delayed', () => {
-  fc.assert(
+test('replies match sequential execution however requests are pipelined, split and delayed', async () => {
+  await fc.assert(
     fc.property(script, ({ requests, chunks }) => {
       const server = makeServer({ inFlightBytesMax: 1_500, unsentBytesMax: 500 }, 3_000);
       const { service, admission } = server;

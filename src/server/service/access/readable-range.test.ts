@@ -10,7 +10,7 @@ const letter = fc.constantFrom('a', 'b', '\xff');
 const key = fc.array(letter, { minLength: 1, maxLength: 3 }).map((letters) => letters.join(''));
 const prefix = fc.array(letter, { maxLength: 2 }).map((letters) => letters.join(''));
 
-test('a range returns exactly the readable keys, in order', () => {
+test('a range returns exactly the readable keys, in order', async () => {
   const property = fc.property(
     fc.uniqueArray(key, { maxLength: 20 }),
     fc.array(prefix, { maxLength: 3 }),
@@ -56,5 +56,5 @@ test('a range returns exactly the readable keys, in order', () => {
       assert.deepEqual(found, wanted);
     },
   );
-  fc.assert(property, { seed: 3, numRuns: sample(300) });
+  await fc.assert(property, { seed: 3, numRuns: sample(300) });
 });

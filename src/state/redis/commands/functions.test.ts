@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { checkSaved } from '#test/support/state/kv.js';
 import { assertError, Redis } from '#test/support/state/redis/redis.js';
 
@@ -74,13 +74,13 @@ test('os.clock is the same on each server, and WAIT in a script does not wait', 
   assertError(new Redis({}, 5).call('eval', source, 0), /nonexistent global variable 'os'/);
 });
 
-test('any first line of a library gets an answer', () => {
+test('any first line of a library gets an answer', async () => {
   const redis = new Redis();
   const body = `\nredis.register_function('f', function() end)`;
   for (const line of ['name="x', "name=it's", 'name="a"b'])
     assertError(redis.call('function', 'load', `#!lua ${line}${body}`), /Invalid library metadata/);
   const line = fc.string({ unit: fc.constantFrom(' ', '\t', '"', "'", '\\', 'name=', 'a') });
-  fc.assert(
+  await fc.assert(
     fc.property(line, (text) => redis.call('function', 'load', 'replace', `#!lua${text}${body}`) !== null),
     { seed: 1, numRuns: 300 },
   );

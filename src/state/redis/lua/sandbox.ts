@@ -161,7 +161,7 @@ export abstract class Sandbox {
 
   /**
    * Calls a function of the module. All calls go through this one site, and take their target from an array,
-   * so that V8 cannot inline them: Node.js 20 can crash when it deoptimizes an inlined WebAssembly call.
+   * so that V8 cannot inline them: it has crashed when it deoptimized an inlined WebAssembly call.
    * A V8 flag would also prevent that, but it would affect a program that embeds a server.
    */
   call(index: number, a: number, b = 0, c = 0, d = 0): number {

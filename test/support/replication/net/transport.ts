@@ -308,7 +308,7 @@ export async function listenProxy(
   const server = createServer((incoming) => {
     const onward = connect(target);
     t.after(() => [incoming, onward].forEach((socket) => socket.destroy()));
-    incoming.on('data', (chunk) => onward.write(change(chunk)));
+    incoming.on('data', (chunk: Buffer) => onward.write(change(chunk)));
     onward.pipe(incoming);
     for (const socket of [incoming, onward]) socket.on('error', () => undefined);
     incoming.on('close', () => onward.destroy());

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { RangeOptions, StateKey, Store } from '#dist/replication/store/store.js';
 import { at, bytes, contents, everything, text, type Harness } from './store.ts';
 

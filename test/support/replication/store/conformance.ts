@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CACHE_BYTES, Comparison, stepArbitrary } from './comparison.ts';
 import { testFiles } from './files.ts';
 import { testInstalls } from './installs.ts';
@@ -32,7 +32,7 @@ export function testConformance(name: string, makeHarness: () => Harness, random
   const stepsArbitrary = fc.array(stepArbitrary, { minLength: 20, maxLength: 80 });
   test(`${name}: the store behaves like a plain map across all layers and across crashes`, async () => {
     await fc.assert(
-      fc.asyncProperty(stepsArbitrary, fc.constantFrom(...CACHE_BYTES), async (steps, cacheBytes) => {
+      fc.property(stepsArbitrary, fc.constantFrom(...CACHE_BYTES), async (steps, cacheBytes) => {
         const harness = makeOne();
         const comparison = new Comparison(harness, cacheBytes);
         for (const step of steps) await comparison.take(step);

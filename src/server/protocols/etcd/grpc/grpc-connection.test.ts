@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { bothWays as test } from '#test/support/server/listeners/threads/both-ways.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { AllAnswers } from '../calls.ts';
 import { refusal } from '../etcd-error.ts';
 import { bytesOf, serve } from '#test/support/server/protocols/etcd/etcd.js';
@@ -71,13 +71,10 @@ test('headers with any text are decoded, whether they are Huffman-coded or index
     unit: fc.integer({ min: 0x21, max: 0x7e }).map((code) => String.fromCharCode(code)),
   });
   await fc.assert(
-    fc.asyncProperty(
-      fc.dictionary(fc.constantFrom('x-a', 'x-b', 'cookie', 'token'), text),
-      async (fields) => {
-        await client.ask('etcdserverpb.KV', 'Put', {}, { ...fields, 'x-long': 'y'.repeat(3_000) });
-        seen.push(JSON.stringify(fields));
-      },
-    ),
+    fc.property(fc.dictionary(fc.constantFrom('x-a', 'x-b', 'cookie', 'token'), text), async (fields) => {
+      await client.ask('etcdserverpb.KV', 'Put', {}, { ...fields, 'x-long': 'y'.repeat(3_000) });
+      seen.push(JSON.stringify(fields));
+    }),
     { numRuns: 100, seed: 1 },
   );
   assert.equal(seen.length, 100);

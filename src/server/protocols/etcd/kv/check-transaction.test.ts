@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { limits } from '../../../../common/limits.ts';
 import type { KeyRange, TransactionRequest, TransactionStep } from '../../../../api/transaction.ts';
 import { etcdAnswers } from '../etcd-answers.ts';
@@ -27,10 +27,10 @@ const inner = (steps: readonly TransactionStep[]): TransactionStep => ({
   transaction: all(steps),
 });
 
-test('a put conflicts exactly with the deletes that contain its key and, as in etcd, have an end', () => {
+test('a put conflicts exactly with the deletes that contain its key and, as in etcd, have an end', async () => {
   const key = fc.constantFrom(...'abcdefgh'.split(''));
   const ranges = fc.array(fc.record({ start: key, end: fc.option(key) }), { maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(ranges, ranges, key, (outer, nested, key) => {
       const check = (): void => checkKeys(all([...outer.map(remove), inner(nested.map(remove)), put(key)]));
       if ([...outer, ...nested].some(({ start, end }) => key >= start && end !== null && key < end))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fromJson, JsonFault } from './json.ts';
 import { message } from './message.ts';
 import { decodeMessage, encodeMessage } from './protobuf.ts';
@@ -22,11 +22,11 @@ const int64 = fc.oneof(
   fc.bigInt({ min: SAFE - 3n, max: SAFE + 3n }),
 );
 
-test('ids are exact as JSON numbers and strings, whatever text surrounds them', () => {
+test('ids are exact as JSON numbers and strings, whatever text surrounds them', async () => {
   const name = fc
     .array(fc.constantFrom('"', '\\', ':', ',', '9007199254740993', ' '))
     .map((parts) => parts.join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(int64, name, fc.constantFrom('', '"'), (id, name, quote) => {
       const number = `${quote}${id}${quote}`;
       const text = `{"name":${JSON.stringify(name)}, "id": ${number},"ids":[${number},\n${number}],"x":1234567890123456789.5e1}`;
@@ -36,8 +36,8 @@ test('ids are exact as JSON numbers and strings, whatever text surrounds them', 
   );
 });
 
-test('both encodings saturate quantities beyond the safe integers', () => {
-  fc.assert(
+test('both encodings saturate quantities beyond the safe integers', async () => {
+  await fc.assert(
     fc.property(int64, (quantity) => {
       const expected = Number(quantity > SAFE ? SAFE : quantity < -SAFE ? -SAFE : quantity);
       assert.equal(fromJson(Sample, `{"quantity":${quantity}}`).quantity, expected);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { limits } from '../../../../common/limits.ts';
 import { toJson } from './json.ts';
 import { isEnum, messageIn, type Message, type MessageField } from './message.ts';
@@ -26,8 +26,8 @@ test('a message is encoded as other libraries encode it', () => {
   assert.equal(hex(encodeMessage(LeaseGrantResponse, { ID: 2n ** 62n + 1n })), '10818080808080808040');
 });
 
-test('a string in a field of bytes is encoded with one byte for each character', () => {
-  fc.assert(
+test('a string in a field of bytes is encoded with one byte for each character', async () => {
+  await fc.assert(
     fc.property(
       fc.uint8Array({ maxLength: 400, size: 'max' }),
       fc.constantFrom(0x7f, 0xff),
@@ -95,25 +95,25 @@ function messageFor(message: Message, depth: number): fc.Arbitrary<Readonly<Reco
   return fc.record(fields, { requiredKeys: [] }).map((values) => ({ ...message.empty, ...values }));
 }
 
-test('every message survives an encode and decode round trip', () => {
+test('every message survives an encode and decode round trip', async () => {
   const messages = Object.values(services).flatMap((methods) =>
     Object.values<Method>(methods).flatMap(({ request, response }) => [request, response]),
   );
   for (const message of messages) {
     const isSame = (value: Readonly<Record<string, unknown>>): void =>
       assert.deepEqual(decodeMessage(message, encodeMessage(message, value as never)), value);
-    fc.assert(fc.property(messageFor(message, 3), isSame), { numRuns: sample(20), seed: 1 });
+    await fc.assert(fc.property(messageFor(message, 3), isSame), { numRuns: sample(20), seed: 1 });
   }
 });
 
-test('a truncated message is rejected wherever it is cut', () => {
+test('a truncated message is rejected wherever it is cut', async () => {
   const whole = encodeMessage(TxnRequest, {
     success: [{ request_put: { key: Buffer.from('a'), value: Buffer.alloc(200), lease: 1n } }],
   });
   for (let length = 1; length < whole.length; length++) {
     assert.equal(decodeMessage(TxnRequest, whole.subarray(0, length)), null);
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => void decodeMessage(TxnRequest, bytes)),
     { numRuns: 5_000, seed: 1 },
   );

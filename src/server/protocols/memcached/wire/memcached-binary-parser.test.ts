@@ -130,8 +130,8 @@ function cut(input: string, offsets: readonly number[]): string[] {
   return [0, ...at].map((from, i) => input.slice(from, at[i] ?? input.length));
 }
 
-test('each packet yields one request or rejection, regardless of chunk boundaries', () => {
-  fc.assert(
+test('each packet yields one request or rejection, regardless of chunk boundaries', async () => {
+  await fc.assert(
     fc.property(fc.array(anyPacket, { maxLength: 8 }), offsets, (packets, offsets) => {
       const { requests, closed } = parse(cut(packets.join(''), offsets));
       if (!closed) assert.equal(requests.length, packets.length);
@@ -141,11 +141,11 @@ test('each packet yields one request or rejection, regardless of chunk boundarie
   );
 });
 
-test('arbitrary bytes never throw, parse the same in any chunks, and stay within the limits', () => {
+test('arbitrary bytes never throw, parse the same in any chunks, and stay within the limits', async () => {
   const input = fc
     .tuple(fc.array(anyPacket, { maxLength: 4 }), bytes(60), fc.array(anyPacket, { maxLength: 2 }))
     .map(([before, middle, after]) => before.join('') + middle + after.join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(input, offsets, (input, offsets) => {
       const { requests, closed } = parse(cut(input, offsets));
       assert.deepEqual({ requests, closed }, parse([input]));

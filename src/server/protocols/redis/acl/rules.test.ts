@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { lineOf } from './descriptions.ts';
 import { applyRules, RuleError } from './rules.ts';
 
@@ -13,9 +13,9 @@ const rule = fc.oneof(
   fc.stringMatching(/^[-+~%&><#!(@]?[ -~]{0,8}$/),
 );
 
-test('any rules are refused, or give a user whose line in an ACL file gives the same user', () => {
+test('any rules are refused, or give a user whose line in an ACL file gives the same user', async () => {
   const options = { grantsChannels: false };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(rule, { maxLength: 8 }), (rules) => {
       let user;
       try {

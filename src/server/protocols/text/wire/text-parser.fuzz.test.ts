@@ -85,8 +85,8 @@ const stream = fc
     requests: chunks.flatMap(({ requests }) => requests),
   }));
 
-test('a stream parses the same at any chunk boundaries, and no value is parsed as commands', () => {
-  fc.assert(
+test('a stream parses the same at any chunk boundaries, and no value is parsed as commands', async () => {
+  await fc.assert(
     fc.property(stream, offsets, ({ input, requests }, offsets) => {
       assert.deepEqual(parseChunks(cut(input, offsets)), requests);
     }),
@@ -94,9 +94,9 @@ test('a stream parses the same at any chunk boundaries, and no value is parsed a
   );
 });
 
-test('arbitrary bytes never throw, and parse the same in any chunks', () => {
+test('arbitrary bytes never throw, and parse the same in any chunks', async () => {
   const bytes = text('setgcadlnorpy 0123456789\r\n\t\0\xff', 0, 300);
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, offsets, (input, offsets) => {
       assert.deepEqual(parseChunks(cut(input, offsets)), parseChunks([input]));
     }),
@@ -104,9 +104,9 @@ test('arbitrary bytes never throw, and parse the same in any chunks', () => {
   );
 });
 
-test('a mutated stream never throws, parses the same in any chunks, and stays within the limits', () => {
+test('a mutated stream never throws, parses the same in any chunks, and stays within the limits', async () => {
   const change = fc.record({ at: fc.nat(2_000), drop: fc.nat(3), insert: text('\r\n 09sx\0', 0, 3) });
-  fc.assert(
+  await fc.assert(
     fc.property(stream, fc.array(change, { maxLength: 3 }), offsets, ({ input }, changes, offsets) => {
       let mutated = input;
       for (const { at, drop, insert } of changes) {
@@ -124,10 +124,10 @@ test('a mutated stream never throws, parses the same in any chunks, and stays wi
   );
 });
 
-test('a value of the wrong length closes the connection, and is never parsed as commands', () => {
+test('a value of the wrong length closes the connection, and is never parsed as commands', async () => {
   const body = fc.constantFrom('get evil', 'delete evil', 'set evil 0 1', 'xxxxxxxxxxxxxxxxx');
   const wrong = fc.record({ before: stream, body, length: fc.nat(30), offsets });
-  fc.assert(
+  await fc.assert(
     fc.property(wrong, ({ before, body, length, offsets }) => {
       fc.pre(length !== body.length && (length < body.length || length > body.length + 2));
       const input = `${before.input}set k 0 ${length}\r\n${body}\r\nget evil\r\n`;
@@ -142,8 +142,8 @@ test('a value of the wrong length closes the connection, and is never parsed as 
   );
 });
 
-test('random bytes cause no exception, even with the default limits', () => {
-  fc.assert(
+test('random bytes cause no exception, even with the default limits', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ maxLength: 3_000, size: 'max' }), { maxLength: 5, size: 'max' }),
       (chunks) => {
