@@ -94,6 +94,11 @@ export default {
     'no-shadow': 'off',
     'no-unmodified-loop-condition': 'off',
     'typescript/consistent-return': 'off',
+    // `void` also discards the value of an assignment or an await here.
+    'typescript/no-meaningless-void-operator': 'off',
+    // These three refuse every narrowing type assertion.
+    'typescript/no-unsafe-class-instance-assignment': 'off',
+    'typescript/no-unsafe-never': 'off',
     'typescript/no-unsafe-type-assertion': 'off',
     'unicorn/consistent-function-scoping': 'off',
     'unicorn/no-array-reverse': 'off',

@@ -5,7 +5,7 @@ import { startTestCluster } from '../../verification/testing/index.ts';
 import { KeyvKvraft } from './keyv.ts';
 import { largeCase } from '#test/support/full.js';
 
-/* The tests with Keyv 5 are in test/third-party/installed. */
+/* The tests with Keyv 6 are in test/third-party/installed. */
 
 const cluster = await startTestCluster({ servers: 1 });
 const client = await cluster.client();
@@ -15,13 +15,13 @@ test('a new store has no namespace property, so Keyv 6 separates namespaces itse
   assert.equal('namespace' in new KeyvKvraft(client), false);
 });
 
-test('Keyv iterates over a namespace', async () => {
+test('Keyv 5 iterates over a namespace', async () => {
   const keyv = new Keyv({ store: new KeyvKvraft(client), namespace: 'users' });
   await new Keyv({ store: new KeyvKvraft(client), namespace: 'others' }).set('c', 3);
   await keyv.set('a', 1);
   await keyv.set('b:b', 2);
   const seen: unknown[] = [];
-  for await (const entry of keyv.iterator()) seen.push(entry);
+  for await (const entry of keyv.iterator?.(undefined) ?? []) seen.push(entry);
   assert.deepEqual(seen, [
     ['a', 1],
     ['b:b', 2],

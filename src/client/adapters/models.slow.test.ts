@@ -156,7 +156,7 @@ for (const seed of SEEDS) {
       iterator: () =>
         same(async (keyv) => {
           const entries = new Map<unknown, unknown>();
-          for await (const [key, value] of keyv.iterator()) entries.set(key, value);
+          for await (const [key, value] of keyv.iterator?.(undefined) ?? []) entries.set(key, value);
           return entries;
         }),
       clear: () => pick([true, false]) && same((keyv) => keyv.clear()),

@@ -165,7 +165,7 @@ async function saveReplaced(
   { directory, files, rdb }: Translation,
   { incarnation }: Surroundings,
 ): Promise<string | null> {
-  const [name] = readdirSync(directory).filter((each) => /^server-\d+$/.test(each));
+  const name = readdirSync(directory).find((each) => /^server-\d+$/.test(each));
   if (name === undefined || basename(dirname(directory)) !== REPLACED) return null;
   becomeOwnerOf(directory);
   const serverId = Number(name.slice(name.indexOf('-') + 1));

@@ -33,7 +33,7 @@ export interface CertificateRequest {
 
 export const newKey = (): KeyObject => generateKeyPairSync('ec', { namedCurve: CURVE }).privateKey;
 
-export const keyText = (key: KeyObject): string => key.export({ type: 'pkcs8', format: 'pem' }).toString();
+export const keyText = (key: KeyObject): string => key.export({ type: 'pkcs8', format: 'pem' });
 
 export const readKey = (file: string): KeyObject => readPem(file, 'private key', createPrivateKey);
 
@@ -128,7 +128,7 @@ const nameOf = (commonName: string): x509.Name => new x509.Name([{ CN: [{ utf8St
 const textOf = (certificate: x509.X509Certificate): string => `${certificate.toString('pem').trimEnd()}\n`;
 
 const publicKeyOf = (key: KeyObject): x509.PublicKey =>
-  new x509.PublicKey(createPublicKey(key).export({ type: 'spki', format: 'pem' }).toString());
+  new x509.PublicKey(createPublicKey(key).export({ type: 'spki', format: 'pem' }));
 
 /** The library chooses a random serial number. */
 async function commonFields(subjectKey: KeyObject, issuerKey: KeyObject) {

@@ -29,5 +29,5 @@ test('free space is computed from the block size, not from the preferred transfe
 test('the size of a file system agrees with df', { skip: process.platform !== 'linux' }, () => {
   const real = statfsSync(tmpdir());
   const [, size] = execFileSync('df', ['-B1', '--output=size', tmpdir()], { encoding: 'latin1' }).split('\n');
-  assert.equal(freeBlockBytes({ ...real, bavail: real.blocks }), Number(size));
+  assert.equal(freeBlockBytes(Object.assign(real, { bavail: real.blocks })), Number(size));
 });

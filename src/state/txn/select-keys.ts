@@ -38,9 +38,11 @@ export function orderOf({ sortedBy, isDescending }: Selection): (a: FoundKey, b:
   return (a, b) => sign * compare(a[sortedBy], b[sortedBy]);
 }
 
-function compare<T extends string | number | bigint | Uint8Array>(a: T, b: T): number {
+type Sorted = string | number | bigint | Uint8Array;
+
+function compare(a: Sorted, b: Sorted): number {
   if (typeof a === 'object') return Buffer.compare(a, b as Uint8Array);
-  return a === b ? 0 : a < b ? -1 : 1;
+  return a === b ? 0 : a < (b as typeof a) ? -1 : 1;
 }
 
 /** Whether a condition holds for one key of its range or, with null, for an empty range. */

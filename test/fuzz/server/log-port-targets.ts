@@ -6,7 +6,7 @@ import { encodeHello } from '#dist/replication/net/handshake.js';
 import { adminRequests } from '#dist/server/admin/requests.js';
 import { pick } from '../choices.ts';
 import { HOST, type FuzzedServer } from './fuzzed-server.ts';
-import { valueOf, type Schema } from './http-targets.ts';
+import { valueOf } from './http-targets.ts';
 import { frameOf } from './rpc-targets.ts';
 import { WAIT_MS, type Result, type Target } from './target.ts';
 import { perhapsTruncated, smallNumber, toMsgpack, variantOf } from './values.ts';
@@ -40,7 +40,7 @@ export const logPortTargets: readonly Target[] = [
   ...Object.entries(adminRequests).map(([ask, { shape }]): Target => ({
     name: `logport ${ask}`,
     send(prng, server) {
-      const fields = valueOf(prng, shape.schema as Schema, server) as object;
+      const fields = valueOf(prng, shape.schema, server) as object;
       const request = { ask, ...fields, ...('change' in fields && { change: changeOf(prng, server) }) };
       return send(server, Buffer.concat([hello, frameFor(prng, request)]));
     },

@@ -96,7 +96,7 @@ const newKeys = (algorithm: typeof ECDSA | typeof RSA): Promise<webcrypto.Crypto
   webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
 
 const keyText = (key: webcrypto.CryptoKey): string =>
-  KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }).toString();
+  KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' });
 
 function leafExtensions(hosts: readonly string[]): x509.Extension[] {
   const names = hosts.map((value) => ({ type: /^[\d.]+$/.test(value) ? 'ip' : 'dns', value }) as const);

@@ -114,7 +114,7 @@ const isIn = (range: KeyRange) => (found: FoundKey) =>
   found.key >= range.start && (range.end === null || found.key < range.end);
 
 const orderOf = (a: string | number | Uint8Array, b: string | number | Uint8Array): number =>
-  typeof a === 'object' ? Buffer.compare(a, b as Uint8Array) : a < b ? -1 : a > b ? 1 : 0;
+  typeof a === 'object' ? Buffer.compare(a, b as Uint8Array) : a === b ? 0 : a < (b as typeof a) ? -1 : 1;
 
 /** Evaluates all conditions, including nested ones, against the keys before any step runs. */
 export function decide(all: readonly FoundKey[], transaction: TransactionRequest): Held {
