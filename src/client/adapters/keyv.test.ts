@@ -5,7 +5,7 @@ import { startTestCluster } from '../../verification/testing/index.ts';
 import { KeyvKvraft } from './keyv.ts';
 import { largeCase } from '#test/support/full.js';
 
-/* The tests with Keyv 6 are in test/third-party/installed, because it installs without warnings only on Node.js 22. */
+/* The tests with Keyv 6 are in test/third-party/installed. */
 
 const cluster = await startTestCluster({ servers: 1 });
 const client = await cluster.client();
