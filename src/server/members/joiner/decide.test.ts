@@ -161,6 +161,8 @@ const ROWS: Record<string, Row[]> = {
     ['is a cache with a silent member', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE)], 'refuse lost-majority'],
     ['is the best of a cache', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE), fellow(2)], 'found'],
     ['is not the best', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE), fellow(2, { logEnd: { term: 3, index: 9 } })], 'stay'],
+    ['is the best, but unknown to another', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE), fellow(2, { knows: [0, 2] })], 'stay'],
+    ['does not know the best', CACHE, [emptied(0, CACHE), emptied(2, CACHE), fellow(3, { knows: [0, 1, 2, 3], logEnd: { term: 3, index: 9 } })], 'found'],
     ['finds other data at an address', PAIR, [stranger({ expected: 0 })], 'refuse other-cluster'],
     ['is a cache, and finds another one there', { ...PAIR, ...CACHE }, [stranger({ expected: 0, ...CACHE })], 'rebuild cache, keeping'],
     ['finds one that yields to it', { ...PAIR, ...CACHE }, [stranger({ expected: 0, hasLeader: false, ...CACHE })], 'refuse other-cluster'],

@@ -231,7 +231,16 @@ function whenVolumesAreLost(
   const hasAllWrites = others.length === 1 && own.electorates.every((voters) => voters.length === 2);
   const isHarmless = isCache || hasAllWrites || (isEmpty(own) && fellows.length === 0);
   if (found.length < missing.length || !isHarmless) return refuse('lost-majority');
-  return fellows.every((other) => outranks(own, other)) ? { step: 'found' } : null;
+  return isBestSurvivor(own, fellows) ? { step: 'found' } : null;
+}
+
+/** A survivor does not wait for a member that it does not know, so such a member must leave the choice to the others. */
+function isBestSurvivor(own: Local, fellows: readonly Answer[]): boolean {
+  const views = [own.members, ...fellows.flatMap(({ knows }) => (knows?.length ? [knows] : []))];
+  const isKnown = ({ serverId }: Standing): boolean => views.every((ids) => ids.includes(serverId));
+  const candidates = fellows.filter(isKnown);
+  if (!isKnown(own) && candidates.length > 0) return false;
+  return (isKnown(own) ? candidates : fellows).every((other) => outranks(own, other));
 }
 
 function occupantOf(id: number, own: Local, answers: readonly Answer[]): Answer | undefined {

@@ -28,6 +28,8 @@ export interface Standing {
   readonly hasSoleVoter?: boolean | undefined;
   readonly timeline?: Timeline | undefined;
   readonly logEnd?: LogPosition | undefined;
+  /** The members in its log. It can lack those that have joined while it was down. */
+  readonly knows?: readonly number[] | undefined;
   /** The address that it announces. */
   readonly at?: ServerEndpoints | undefined;
   /** Whether its configuration says that the data need not survive. */
@@ -108,15 +110,17 @@ export const isInUse = (status: Pick<PeerStatus, 'clusterId' | 'closed' | 'await
 
 export function standingOf(status: PeerStatus): Standing & { readonly roster: Roster } {
   const { id, clusterId, formerClusterIds = [], leaderId, timeline, logEnd, places = [] } = status;
+  const members = [...status.voters, ...status.learners];
   return {
     stage: clusterId === '' ? 'waiting' : 'member',
     ...{ serverId: id, clusterId, replaces: formerClusterIds, continues: formerClusterIds, timeline, logEnd },
     isUnused: !isInUse(status),
+    knows: members,
     hasLeader: leaderId !== null,
     roster: {
       isLeader: leaderId === id,
       appliedIndex: status.lastApplied,
-      members: [...status.voters, ...status.learners],
+      members,
       voters: status.voters,
       known: status.members,
       entries: places,

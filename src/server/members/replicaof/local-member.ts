@@ -126,7 +126,7 @@ export class LocalMember {
     } = this.local;
     return {
       at: this.endpoints,
-      ...{ keys, hasSoleVoter },
+      ...{ keys, hasSoleVoter, knows: this.local.members },
       ...{ stage, serverId, clusterId, replaces, continues, isUnused, hasLeader, isCache, invitedTo },
       ...this.parts.server.history(),
     };
