@@ -127,7 +127,7 @@ export class LocalMember {
     } = this.local;
     return {
       at: this.endpoints,
-      ...{ keys, hasSoleVoter },
+      ...{ keys, hasSoleVoter, knows: this.local.members },
       ...{ stage, serverId, clusterId, replaces, continues, isUnused, hasLeader, isCache, invitedTo },
       ...this.parts.server.history(),
     };
