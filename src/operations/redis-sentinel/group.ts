@@ -25,7 +25,7 @@ import type { GroupConfig } from './config.ts';
 import { identityIn, type GroupHint } from './hints.ts';
 import { Link, type Dial } from './link.ts';
 import { Probe } from './probe.ts';
-import { whyNoFailover } from './tolerance.ts';
+import { tooFew, whyNoFailover } from './tolerance.ts';
 import type { Witness } from './witness.ts';
 
 const PROBE_EVERY_MS = 500;
@@ -152,7 +152,10 @@ export class Group {
     }
     // Three voters need no witness, so their INFO suffices.
     const voters = members.filter(({ report }) => report.priority !== 0).length;
-    if (members.length === 0 || (voters >= 3 && replies.size < members.length)) return '';
+    const all = Math.max(voters, ...Array.from(replies.values(), (reply) => reply.voters));
+    if (members.length === 0) return '';
+    if (voters >= 3 && replies.size < members.length)
+      return 2 * (voters - 1) > all ? '' : tooFew(voters - 1, all);
     return refusal || whyNoFailover(replies);
   }
 

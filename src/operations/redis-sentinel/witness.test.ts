@@ -16,7 +16,7 @@ async function claim(witness: Witness, member: number): Promise<WitnessReport | 
   const reports: WitnessReport[] = [];
   await witness.visit('shop', async (report) => {
     reports.push(report);
-    const fields = { isLeader: false, isAbleVoter: true, voters: 2, witnesses: null };
+    const fields = { isLeader: false, isAbleVoter: true, voters: 2, isSupported: true, witnesses: null };
     return { clusterId: 'shop', claim: { member, firstEpoch: 1, lastEpoch: 1 }, ...fields };
   });
   return reports.at(-1);

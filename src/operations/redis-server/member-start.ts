@@ -23,6 +23,7 @@ export interface Launched {
   readonly server: RunningServer;
   readonly network: ReplicaNetwork;
   readonly config: ReplicaConfig;
+  readonly hasFixedSecret?: boolean;
   readonly secrets: () => Pick<Invitation, 'secret' | 'token'>;
 }
 

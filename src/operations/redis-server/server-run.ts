@@ -169,6 +169,7 @@ function launcherOf(
           startMs: performance.now(),
         }),
         network: await networkOf(config, credentials, logger),
+        hasFixedSecret: file !== volume.secretFile,
         secrets: () => ({
           secret: file === null ? text : readFileSync(file, 'utf8'),
           token: readFileSync(volume.tokenFile, 'utf8'),

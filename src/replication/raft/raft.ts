@@ -224,6 +224,8 @@ export class Raft extends CoreState<Message> {
     this.role = 'leader';
     this.leaderId = this.id;
     this.tracker.reset(this.conf, this.log.lastIndex);
+    // A takeover appends its entry as a candidate.
+    this.uncommittedBytes = this.log.bytesOfTerm(this.term, this.commitIndex + 1, this.log.lastIndex + 1);
     // Entries of earlier terms cannot be committed by counting replicas (§5.4.2). This no-op commits them.
     this.appendOwn('normal', new Uint8Array(0), this.log.lastStampMs);
   }

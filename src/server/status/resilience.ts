@@ -1,8 +1,16 @@
-import { isEmptied, newestFirst, type MemberRow, type ReplicationFields } from './member-status.ts';
+import {
+  isEmptied,
+  newestFirst,
+  type KnownAddress,
+  type MemberRow,
+  type ReplicationFields,
+} from './member-status.ts';
 import { hasStalledDisk, type HealthFields } from './subsystems/health.ts';
 import { isExcluded, type IntegrityFields } from './subsystems/integrity.ts';
 
-type Status = ReplicationFields & HealthFields & IntegrityFields;
+type Status = ReplicationFields &
+  HealthFields &
+  IntegrityFields & { readonly places?: readonly KnownAddress[] };
 
 /** The quorum size for this number of voters. */
 export const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1;
@@ -70,7 +78,9 @@ function describePair(servers: readonly MemberRow<Status>[], recorded: number): 
     return `1 of 2 voters is up, and needs ${needed} of ${sentinels} to continue alone: it has ${usable}`;
   }
   const start = `the cluster has 2 voters and ${sentinels}`;
-  if (unable.length === 0) return `${start}, and tolerates the failure of either server`;
+  const needsBoth = first?.places?.some(({ voting }) => (voting?.replicasMin ?? 0) > 0) === true;
+  const limit = needsBoth ? ' for reads, but min-replicas-to-write needs both' : '';
+  if (unable.length === 0) return `${start}, and tolerates the failure of either server${limit}`;
   return `${start}, but server ${unable.map(({ id }) => id).join(' and server ')} could not continue alone`;
 }
 

@@ -4,10 +4,11 @@
  */
 import { assert } from '../../../base/assert.ts';
 import { AccessManager } from '../../../client/access-manager.ts';
-import { KvraftError, messageOf } from '../../../common/errors.ts';
+import { invalid, KvraftError, messageOf } from '../../../common/errors.ts';
 import { hashesOf, sha256Of } from '../../../common/password-hash.ts';
 import { supports } from '../../../common/releases.ts';
 import { voteResult } from '../../../replication/raft/quorum.ts';
+import { addressText } from '../../../replication/net/tcp-sockets.ts';
 import type { LocalMember } from '../../../server/members/replicaof/local-member.ts';
 import type { Endpoint } from '../../../server/protocols/redis/cluster-view.ts';
 import { isFullAdministrator } from '../../../server/protocols/redis/commands/contact.ts';
@@ -29,6 +30,8 @@ const QUORUM_MS = 60_000;
 /** Each login costs the other server the hashing of a password. */
 const LOGIN_EVERY_MS = 1_000;
 
+const isRefusal = (error: unknown): boolean => error instanceof KvraftError && !error.retryable;
+
 /** Identifies each password with which a server could join now. */
 export function passwordsToJoin(access: AccessView, replicaUsers: readonly string[]): string[] {
   return [...access.users].flatMap(([name, { password, isOff }]) =>
@@ -45,7 +48,9 @@ export interface KeyRotationParts {
   readonly member: LocalMember;
   readonly keys: MemberKeys;
   readonly replicaUsers: readonly string[];
+  /** Whether it is the primary, and has no `replicaof` in its configuration. Such a server needs no `masterauth`. */
   readonly isPrimary: () => boolean;
+  readonly hasFixedSecret: boolean;
 }
 
 export class KeyRotation {
@@ -66,7 +71,15 @@ export class KeyRotation {
   }
 
   get report(): KeysReport {
-    return { id: this.#parts.keys.id, isRefused: this.#isRefused };
+    const { keys, server, hasFixedSecret: isFixed } = this.#parts;
+    const isAhead = keys.id !== '' && keys.id > newestKeyId(server.access);
+    return { id: keys.id, isRefused: this.#isRefused, isAhead, isFixed };
+  }
+
+  notePrimary({ isPrimary, keys }: SettingsReport): void {
+    const hasFixedSecret = keys?.isFixed === true || undefined;
+    if (isPrimary && hasFixedSecret !== this.#member.record.hasFixedSecret)
+      this.#member.remember({ hasFixedSecret });
   }
 
   /** Must be called regularly. Never rejects. */
@@ -80,19 +93,35 @@ export class KeyRotation {
     if (access.version === this.#checkedVersion) return;
     try {
       const [newest, isRevoked] = [newestKeyId(access), this.#notePasswords()];
-      if (!supports(server.release, 'rotatedKeys')) return;
+      if (!supports(server.release, 'rotatedKeys')) {
+        if (isRevoked) throw invalid('the upgrade is incomplete: run kvraft upgrade --finish');
+        return;
+      }
       if (newest > keys.id) await this.#fetch(newest);
       else if (isRevoked) await this.#begin(this.#waitedMs(`begin ${newest}`) >= PRIMARY_MS);
       else if (newest === '' || newest < keys.id) this.#checkedVersion = access.version;
       else if (operatorTokens(access).length > 1) await this.#finish();
       else {
-        if (keys.dropEarlier()) logger.info({}, 'the earlier cluster secret and token are no longer valid');
+        this.#dropEarlier();
         this.#checkedVersion = access.version;
       }
       if (this.#checkedVersion === access.version) logger.succeeded('key-rotation');
     } catch (error) {
       if (!this.#member.isOver) logger.failed('key-rotation', messageOf(error));
     }
+  }
+
+  #dropEarlier(): void {
+    const { keys, hasFixedSecret } = this.#parts;
+    const { logger } = this.#member.parts;
+    if (!hasFixedSecret && this.#member.record.hasFixedSecret !== true) {
+      if (keys.dropEarlier()) logger.info({}, 'the earlier cluster secret and token are no longer valid');
+    } else if (this.#step.name !== '')
+      logger.warn(
+        {},
+        'a server with the removed password stays a member, because KVRAFT_CLUSTER_SECRET or its file sets the secret: change that on all other servers',
+      );
+    this.#step = { name: '', sinceMs: 0 };
   }
 
   /** For a member that has missed a rotation, and so cannot hear the leader. Never rejects. */
@@ -102,14 +131,19 @@ export class KeyRotation {
 
   /** A primary has no `replicaof` at which it would learn of a rotation. It sends its password only to a member's address, and only if kvraft is there. */
   async #search(): Promise<void> {
-    const { clock, network, server } = this.#member.parts;
+    const { clock, network, server, logger } = this.#member.parts;
     if (!this.#parts.isPrimary() || clock.monotonicMs() - this.#ledMs < FETCH_MS) return;
     this.#ledMs = clock.monotonicMs();
     const tryAt = async (target: Endpoint): Promise<void> => {
       const hasOtherSecret = await network
         .askPeer(target, { ask: 'standing' })
         .then(() => false, isUnwelcome);
-      if (hasOtherSecret) await this.#fetchAt(target);
+      if (!hasOtherSecret) return;
+      await this.#fetchAt(target).catch((error: unknown) => {
+        if (!isRefusal(error)) return;
+        const message = `${addressText(target)} has another cluster secret, and ${messageOf(error)}: if a password has been removed, give this server a current one in masterauth`;
+        logger.failed('key-rotation', message);
+      });
     };
     await Promise.allSettled(server.candidates().map(({ host, logPort: port }) => tryAt({ host, port })));
   }
@@ -131,7 +165,7 @@ export class KeyRotation {
     const { server, keys, isPrimary } = this.#parts;
     const { host, logPort: port } = this.#member.endpoints;
     if (!isPrimary() && !(isOverdue && this.#mayLogIn() && (await this.#logsIn({ host, port })))) return;
-    if ((await this.#survey()) === null) return;
+    await this.#survey();
     const token = tokenAfter([keys.id, newestKeyId(server.access)].sort().at(-1) ?? '');
     await this.#changeAccess((access) => access.addToken(OPERATOR, token));
     keys.add({ token: `${token.text}\n`, secret: '' });
@@ -154,14 +188,18 @@ export class KeyRotation {
     const isOverdue = this.#waitedMs(`fetch ${newest}`) >= FETCH_MS;
     if (!this.#mayLogIn()) return;
     const reports = await this.#survey();
-    if (reports === null) return;
-    const { at = null } =
-      this.#member.local.entries.find(({ id }) => (reports.get(id)?.keys?.id ?? '') >= newest) ?? {};
+    const isHolder = ({ id }: { readonly id: number }): boolean => {
+      const { id: keyId = '', isAhead } = reports.get(id)?.keys ?? {};
+      return keyId >= newest && isAhead !== true;
+    };
+    const { id = -1, at = null } = this.#member.local.entries.find(isHolder) ?? {};
     // The member that has created the keys can have failed before it has passed them on.
     if (at === null) return isOverdue ? this.#beginAgain() : void (this.#loginDueMs = 0);
     await this.#fetchAt({ host: at.host, port: at.logPort }).catch((error: unknown) => {
-      this.#isRefused = error instanceof KvraftError && !error.retryable;
-      if (this.#isRefused && this.#parts.isPrimary()) return this.#beginAgain();
+      this.#isRefused = isRefusal(error);
+      // Two primaries that refuse each other would otherwise never stop.
+      if (this.#isRefused && this.#parts.isPrimary() && reports.get(id)?.isPrimary !== true)
+        return this.#beginAgain();
       throw error;
     });
   }
@@ -187,7 +225,6 @@ export class KeyRotation {
     const { id } = keys;
     const waitedMs = this.#waitedMs(`finish ${id}`);
     const reports = await this.#survey();
-    if (reports === null) return;
     const { serverId, electorates } = this.#member.local;
     const hasKeys = (other: number): boolean => other === serverId || reports.get(other)?.keys?.id === id;
     const isFetching = ([other, report]: [number, SettingsReport | null]): boolean =>
@@ -211,13 +248,17 @@ export class KeyRotation {
     await askLeader({ kind: 'remove', server: victim }, [network.askSelf]);
   }
 
-  /** Returns null while a member runs without these keys: it is starting, or has been installed with a configuration of its own. */
-  async #survey(): Promise<Map<number, SettingsReport | null> | null> {
+  /** Throws while a member runs without these keys. */
+  async #survey(): Promise<Map<number, SettingsReport | null>> {
     const responses = await askMembers<{ readonly settings?: SettingsReport | null }>(
       this.#member,
       'redis-settings',
     );
-    if ([...responses.values()].some((response) => response?.settings === null)) return null;
+    for (const [id, response] of responses)
+      if (response?.settings === null)
+        throw invalid(
+          `server ${id} is starting, or has been installed with a configuration of its own: complete that, and run kvraft secret rotate if it was an adoption`,
+        );
     return new Map(Array.from(responses, ([id, response]) => [id, response?.settings ?? null]));
   }
 

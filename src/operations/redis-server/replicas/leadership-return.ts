@@ -13,7 +13,6 @@ const WAIT_GROWTH = 4;
 export class LeadershipReturn {
   readonly #member: LocalMember;
   readonly #isWanted: () => boolean;
-  #waitMs = WAIT_MS_MIN;
   /** Since when it has been the leader, or has been following one while it should lead. */
   #state: { readonly name: 'leading' | 'following' | 'neither'; readonly sinceMs: number } = {
     name: 'neither',
@@ -40,8 +39,9 @@ export class LeadershipReturn {
     const restart = (): void => void (this.#state = { name, sinceMs: clock.monotonicMs() });
     if (name !== this.#state.name) restart();
     const lastedMs = clock.monotonicMs() - this.#state.sinceMs;
-    if (name === 'leading' && lastedMs >= WAIT_MS_MAX) this.#waitMs = WAIT_MS_MIN;
-    if (name !== 'following' || lastedMs < this.#waitMs) return;
+    const { returnWaitMs: waitMs = WAIT_MS_MIN } = member.record;
+    if (name === 'leading' && lastedMs >= WAIT_MS_MAX) this.resetWait();
+    if (name !== 'following' || lastedMs < waitMs) return;
     // Of two primaries, the one that leads stays. A leader of release 6 does not say that it is one.
     const others = await surveyMembers(member);
     const isLeaderReplica = others.some((other) => other?.isLeader === true && !other.isPrimary);
@@ -50,7 +50,12 @@ export class LeadershipReturn {
     const answer = (await network.askSelf(request).catch(() => null)) as ChangeAnswer | null;
     if (answer?.state === 'not-yet' || answer?.state === 'no-leader') return;
     logger.info({}, 'this server is the primary, and has asked for the leadership');
-    this.#waitMs = Math.min(WAIT_GROWTH * this.#waitMs, WAIT_MS_MAX);
+    member.remember({ returnWaitMs: Math.min(WAIT_GROWTH * waitMs, WAIT_MS_MAX) });
     restart();
+  }
+
+  /** Also for a clean stop, so that only a crash loop makes the wait outlast a restart. */
+  resetWait(): void {
+    if (this.#member.record.returnWaitMs !== undefined) this.#member.remember({ returnWaitMs: undefined });
   }
 }

@@ -49,6 +49,8 @@ export interface ReplicaSetParts
   readonly configured: ConfiguredUsers;
   /** Whether the servers use the TLS ports of each other. */
   readonly usesTls: boolean;
+  /** Whether a variable sets the cluster secret. */
+  readonly hasFixedSecret?: boolean;
 }
 
 export class ReplicaSet implements Replication {
@@ -60,6 +62,7 @@ export class ReplicaSet implements Replication {
   readonly #parts: ReplicaSetParts;
   readonly #shared: SharedConfig;
   readonly #rotation: KeyRotation;
+  readonly #leadership: LeadershipReturn;
   readonly #source: ReplicaSource;
   readonly #ended = new AbortController();
   #onJoined: (() => void) | null = null;
@@ -74,8 +77,11 @@ export class ReplicaSet implements Replication {
     this.#shared = new SharedConfig({ ...parts, member: source.member, role: this.role });
     this.#rotation = new KeyRotation({
       ...{ server, member: source.member, keys: new MemberKeys(parts.volume), replicaUsers: this.users },
-      isPrimary: () => this.role.isPrimary,
+      isPrimary: () => this.role.isPrimary && translation.replication.replicaof === '',
+      hasFixedSecret: parts.hasFixedSecret === true,
     });
+    const isWanted = (): boolean => this.role.isPrimary && this.refusal === '' && !this.#hasSentinels;
+    this.#leadership = new LeadershipReturn(source.member, isWanted);
     this.delay = new Promise((resolve) => {
       source.onChange = () => {
         if (!source.isDelaying) resolve(void (this.delay = null));
@@ -94,6 +100,10 @@ export class ReplicaSet implements Replication {
 
   get ownRules(): OwnRules | null {
     return this.#shared.ownRules;
+  }
+
+  get hasOwnFile(): boolean {
+    return this.#shared.hasOwnFile;
   }
 
   get parameters(): Fields {
@@ -162,6 +172,9 @@ export class ReplicaSet implements Replication {
 
   async answer(text: string, contact: Contact): Promise<string> {
     const request = parseRequest(text);
+    // Its outdated users can still have the password that these keys are to shut out.
+    if ((request.ask === 'join' || request.ask === 'keys') && this.#rotation.report.isAhead)
+      throw invalid('it is catching up with its cluster');
     const obstacle = request.ask === 'join' ? this.#obstacleTo(contact) : '';
     if (obstacle === '') return JSON.stringify(await this.#source.answers.answer(request, contact.localHost));
     this.noteRefusal(`a replica got this reason: ${obstacle}`);
@@ -197,14 +210,12 @@ export class ReplicaSet implements Replication {
   /** `configure` gives the cluster this server's users and settings. It is null if they are applied already. */
   start(configure: (() => Promise<void>) | null): void {
     const { clock } = this.#parts;
-    const { member } = this.#source;
     const repeat = (delayMs: number, isDone: () => Promise<boolean>): void =>
       void poll(isDone, { delayMs, clock, signal: this.#ended.signal, ref: false }).catch(() => undefined);
-    const isWanted = (): boolean => this.role.isPrimary && this.refusal === '' && !this.#hasSentinels;
-    const leadership = new LeadershipReturn(member, isWanted);
     this.#source.start();
     this.#source.contacts.onFellow = ({ host, port, isPrimary }, settings) => {
       if (isPrimary) this.#shared.compareWith(settings);
+      if (isPrimary) this.#rotation.notePrimary(settings);
       void this.#rotation.catchUpWith({ host, port }, settings);
     };
     repeat(ROTATION_EVERY_MS, () => this.#rotation.tick().then(() => false));
@@ -212,7 +223,7 @@ export class ReplicaSet implements Replication {
     repeat(TICK_MS, async () => {
       this.#exitIfBarred();
       await this.role.tick();
-      await leadership.tick();
+      await this.#leadership.tick();
       return false;
     });
   }
@@ -235,6 +246,7 @@ export class ReplicaSet implements Replication {
    */
   async handOverVote(): Promise<void> {
     const { member } = this.#source;
+    this.#leadership.resetWait();
     const isDone = async (): Promise<boolean> => {
       const { electorates, connected, entries, hasLeader, hasWitnesses, serverId } = member.local;
       const voters = [...new Set(electorates.flat())];

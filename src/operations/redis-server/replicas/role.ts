@@ -46,6 +46,8 @@ export class ServerRole implements Role {
   #hasHadLeader = false;
   /** A Sentinel would turn a second master back into a replica, so under Sentinels an undecided server is one. */
   #hasSeenSentinels = false;
+  /** As of the last tick. */
+  #hasSentinels = false;
   #isDetaching = false;
 
   constructor(parts: RoleParts) {
@@ -77,7 +79,15 @@ export class ServerRole implements Role {
 
   /** An edited `replicaof` can be meant to lead to another cluster, whose replica would not write to this one. */
   get isReadOnly(): boolean {
-    return !this.isPrimary && (this.settings.isReadOnly || this.follows === null);
+    if (this.isPrimary) return this.settings.isReadOnly && this.#isDemoted;
+    return this.settings.isReadOnly || this.follows === null;
+  }
+
+  /** Sentinels list every server but the leader as a replica, and the leadership does not return. */
+  get #isDemoted(): boolean {
+    if (!this.#hasSentinels) return false;
+    const { hasLeader, isLeader } = this.#member.local;
+    return hasLeader === true && !isLeader;
   }
 
   /** A StatefulSet starts the other voters only when the first ones look like a master and its replicas. */
@@ -112,6 +122,7 @@ export class ServerRole implements Role {
   /** Must be called regularly. */
   async tick(): Promise<void> {
     const { logger } = this.#member.parts;
+    this.#hasSentinels = this.#parts.hasSentinels();
     if (this.#isStarting || !this.isUndecided || this.#member.record.stage !== 'member') return;
     const others = await surveyMembers(this.#member);
     if (!this.isUndecided || this.#member.isOver) return;
@@ -121,12 +132,15 @@ export class ServerRole implements Role {
     else logger.succeeded('role');
   }
 
-  async follow(primary: Endpoint, isKnown: boolean): Promise<void> {
+  async follow(primary: Endpoint, isKnown: boolean, isBySentinel: boolean): Promise<void> {
     const member = this.#member;
     const { stage, isUnused } = member.local;
     const { primary: current } = this.settings;
     if (current !== null && addressText(current) === addressText(primary)) return;
     checkReplica(this.#parts.translation);
+    // A Sentinel goes by addresses, and this server can be a copy that was detached on purpose.
+    if (stage === 'alone' && !isUnused && isBySentinel)
+      throw invalid('this server has data of its own: to make it a replica, give it replicaof');
     if (stage === 'alone' || stage === 'waiting') return this.#restartAs(primary);
     if (!isKnown && !isUnused) await this.#checkFellow(primary);
     this.#become(primary);
@@ -157,11 +171,12 @@ export class ServerRole implements Role {
         'this server is joining a cluster, and does not have its data yet: run kvraft status here',
       );
     if (stage !== 'member') return this.isPrimary ? undefined : this.#restartAs(null);
-    if (!this.isPrimary && !isBySentinel) await this.#checkNoMaster();
+    if ((!this.isPrimary || this.#isDemoted) && !isBySentinel) await this.#checkNoMaster();
     // The operator that sends this goes on to tell the other voters where to find this one.
     const isFirstVoter = this.#isStarting && member.local.electorates.flat().includes(serverId);
     if (!isFirstVoter) await this.#change({ kind: 'transfer', server: serverId });
-    this.#become(null);
+    // Under Sentinels, the leadership alone makes a master.
+    if (!isBySentinel) this.#become(null);
   }
 
   async #checkNoMaster(): Promise<void> {

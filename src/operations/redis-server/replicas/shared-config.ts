@@ -62,6 +62,7 @@ export interface SharedConfigParts {
 export class SharedConfig {
   /** Null if the cluster has them too, or is about to get them. */
   ownRules: OwnRules | null = null;
+  hasOwnFile = false;
   readonly #parts: SharedConfigParts;
   /** A server that becomes the primary by a command applies nothing. */
   readonly #isSource: boolean;
@@ -74,11 +75,12 @@ export class SharedConfig {
     this.#isSource = translation.replication.primary === null;
     this.#digests = digestsOf(translation, configured);
     this.#isCompared = parts.role.isPrimary || member.record.sharedRules === rulesIn(this.#digests);
+    this.hasOwnFile = !this.#isCompared;
     if (!this.#isCompared) this.#noteRules(false);
     configured.onDeclared = () => {
       this.#digests = digestsOf(translation, configured);
       // ACL SAVE and ACL LOAD leave the names of commands as they are.
-      this.#noteRules(this.ownRules === null || translation.renamed.size === 0);
+      this.#noteRules(this.ownRules === null || (!this.hasOwnFile && translation.renamed.size === 0));
     };
   }
 
@@ -156,6 +158,7 @@ export class SharedConfig {
 
   #noteRules(areShared: boolean): void {
     const { member, configured, translation } = this.#parts;
+    if (areShared) this.hasOwnFile = false;
     this.ownRules = areShared ? null : { users: configured.declared, renamed: translation.renamed };
     if (member.record.stage !== 'alone')
       member.remember({ sharedRules: areShared ? rulesIn(this.#digests) : undefined });

@@ -303,3 +303,15 @@ test('§5.6 a new leader is elected after the leader crashes', () => {
   cluster.tickUntil('another leader', () => cluster.leader() !== null);
   assert.notEqual(cluster.leader()?.id, 1);
 });
+
+test('one of two voters that takes over commits alone, and the other becomes a learner', () => {
+  const cluster = new Cluster({ voters: [1, 2] });
+  cluster.elect(1);
+  cluster.crash(1);
+  const survivor = cluster.node(2);
+  survivor.call((raw) => raw.takeOver());
+  const { raw } = survivor;
+  cluster.tickUntil('a commit', () => raw.role === 'leader' && raw.commitIndex === raw.lastIndex);
+  assert.deepEqual([raw.confState().voters, raw.confState().learners], [[2], [1]]);
+  assert.equal(raw.uncommittedBytes, 0);
+});

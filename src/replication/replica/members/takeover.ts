@@ -6,13 +6,14 @@ import { serverOf, type Entry, type MemberId } from '../../raft/types.ts';
 import { recordOf, type WitnessSet } from '../log/envelope.ts';
 import type { AddressBook } from './address-book.ts';
 import type { AddressRecorder } from './address-recorder.ts';
-import { DOWN_AFTER_MS, type Witnessing } from './vote-policy.ts';
+import { DOWN_AFTER_MS, REMOVE_AFTER_MS, type Witnessing } from './vote-policy.ts';
 import {
   claimOf,
   countOf,
   isGranted,
   nextSet,
   partnerOf,
+  withSilent,
   WITNESSES_MAX,
   type Grant,
   type Grants,
@@ -66,6 +67,8 @@ export class Takeover {
   #hasHadLeader = false;
   /** The ids that should replace the recorded ones. */
   #change: { readonly ids: string; readonly sinceMs: number } | null = null;
+  /** While a recorded witness is silent: when the leader last heard them all. */
+  #completeMs: number | null = null;
   #witnessing: Witnessing = 'none';
 
   constructor(options: TakeoverOptions) {
@@ -117,6 +120,7 @@ export class Takeover {
       isLeader: node.role === 'leader',
       isAbleVoter: isAble && voters.includes(node.id),
       voters: voters.length,
+      isSupported: this.#options.isSupported(),
       witnesses: this.count,
     };
   }
@@ -129,7 +133,7 @@ export class Takeover {
       this.#watch(nowMs);
       if (node.role === 'leader') return this.#record(nowMs);
     }
-    this.#change = null;
+    this.#change = this.#completeMs = null;
     if (this.#witnessing === 'gone') this.#witnessing = 'none';
   }
 
@@ -207,7 +211,11 @@ export class Takeover {
     const grants = this.#grants;
     const { voters, votersOutgoing } = node.confState();
     const isUseful = addressBook.assignsVotes && voters.length <= 2 && isSupported();
-    const wanted = isUseful ? [...grants.keys()].sort() : [];
+    const heard = isUseful ? [...grants.keys()] : [];
+    if (current.ids.every((id) => grants.has(id))) this.#completeMs = null;
+    else this.#completeMs ??= nowMs;
+    const keepsSilent = heard.length > 0 && nowMs - (this.#completeMs ?? nowMs) < REMOVE_AFTER_MS;
+    const wanted = (keepsSilent ? withSilent(current.ids, heard) : heard).sort();
     if (wanted.join() === current.ids.join()) this.#change = null;
     else if (this.#change?.ids !== wanted.join()) this.#change = { ids: wanted.join(), sinceMs: nowMs };
     const delayMs = RECORD_AFTER_MS[isUseful && wanted.length === 0 ? 'none' : 'some'];

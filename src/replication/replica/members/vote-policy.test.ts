@@ -97,6 +97,8 @@ test('witnesses give a single replica a vote, until one of the two stops or the 
     ['V S', 'present', 'add-voter 1'],
     ['V S:copy', 'present', ''],
     ['V V S', 'present', 'add-voter 2'],
+    ['V V:lagging S', 'present', ''],
+    ['V V:down S', 'present', ''],
     ['V V:copy', 'present', 'add-learner 1'],
     ['V:copy V', 'present', 'hand-over 1'],
     ['V:copy V:copy', 'present', ''],

@@ -52,6 +52,8 @@ export function decideVotes(
   witnessing: Witnessing = 'none',
 ): VoteDecision | null {
   const voters = members.filter(({ isVoter }) => isVoter);
+  // Without the other voter, a change could not be committed, and would rule out a takeover.
+  if (witnessing !== 'none' && voters.length === 2 && !hasQuorum(voters)) return null;
   const spares = members.filter((each) => !each.isVoter && each.isManaged && each.isEligible && each.isReady);
   const wanted = voterCount(voters.length + spares.length, replicasMin, witnessing === 'present');
   const candidate = spares.find(({ member }) => member === preferred);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NO_CONF } from '../../raft/config.ts';
 import type { WitnessSet } from '../log/envelope.ts';
-import { claimOf, grantFor, isGranted, nextSet, partnerOf, type Grant } from './witnesses.ts';
+import { claimOf, grantFor, isGranted, nextSet, partnerOf, type Grant, withSilent } from './witnesses.ts';
 
 const set = (epoch: number, ids: string, tieBreaker = 0): WitnessSet => ({
   epoch,
@@ -63,4 +63,10 @@ test('the leader begins an epoch for other witnesses, for itself, and after a gr
   assert.deepEqual(nextSet(current, ['a'], 0, new Map()), set(4, 'a'));
   assert.deepEqual(nextSet(current, ['a', 'b'], 1, new Map()), set(4, 'ab', 1));
   assert.deepEqual(nextSet(current, ['a', 'b'], 0, grants('a', { member: 1, epoch: 7 })), set(8, 'ab'));
+});
+
+test('a silent witness stays recorded until a new one takes its place', () => {
+  assert.deepEqual(withSilent(['a', 'b', 'c'], ['a']), ['a', 'b', 'c']);
+  assert.deepEqual(withSilent(['a', 'b', 'c'], ['a', 'd']), ['a', 'd', 'b']);
+  assert.deepEqual(withSilent(['a', 'b'], ['c', 'd', 'e']), ['c', 'd', 'e']);
 });

@@ -47,6 +47,8 @@ export interface WitnessReply {
   /** False for a voter that refuses its data, or is stopping. */
   readonly isAbleVoter: boolean;
   readonly voters: number;
+  /** False until the cluster version has witnesses. */
+  readonly isSupported: boolean;
   /** Null unless it is one of two voters, and witnesses are recorded. */
   readonly witnesses: WitnessCount | null;
 }
@@ -93,6 +95,12 @@ export function countOf(set: WitnessSet, member: MemberId, grants: Grants): Witn
   const isUsable = (id: string): boolean =>
     grants.has(id) && grantFor(grants.get(id) ?? null, claim) !== null;
   return { recorded: set.ids.length, usable: set.ids.filter(isUsable).length, needed: neededBy(set, member) };
+}
+
+/** The witnesses in contact, and as many silent ones as no new one replaces: those can return, or reach only the other voter. */
+export function withSilent(recorded: readonly string[], heard: readonly string[]): string[] {
+  const silent = recorded.filter((id) => !heard.includes(id));
+  return [...heard, ...silent.slice(0, Math.max(0, recorded.length - heard.length))];
 }
 
 /** The record that a leader appends to have the witnesses `ids`, or null if `current` will do. A granted epoch serves only one member. */

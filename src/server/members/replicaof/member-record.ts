@@ -33,6 +33,10 @@ export interface MemberRecord {
   readonly sharedRules?: string | undefined;
   /** Identifies the passwords with which a server could have got the present secret and token. */
   readonly keyPasswords?: { readonly keyId: string; readonly passwords: readonly string[] } | undefined;
+  /** Whether its primary takes the cluster secret from a variable. */
+  readonly hasFixedSecret?: true | undefined;
+  /** How long a primary waits before it next takes the leadership back. */
+  readonly returnWaitMs?: number | undefined;
   /** The address of its last `replicaof` directive. A member keeps it until the removal of that directive has been explained. */
   readonly replicaof?: string | undefined;
   /** What REPLICAOF has put in the place of that directive, or of its absence. */
@@ -56,6 +60,7 @@ export interface MemberVolume {
 
 const NO_MEMBER = {
   keyPasswords: undefined,
+  hasFixedSecret: undefined,
   clusterId: undefined,
   joins: undefined,
   addresses: undefined,

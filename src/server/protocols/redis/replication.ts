@@ -32,6 +32,10 @@ export interface KeysReport {
   readonly id: string;
   /** Whether another member has refused it newer ones. */
   readonly isRefused: boolean;
+  /** Whether it has fetched them, but not yet the state in which they were created. */
+  readonly isAhead: boolean;
+  /** Whether a variable sets its secret, which then cannot be replaced. */
+  readonly isFixed: boolean;
 }
 
 /** What a server's configuration asks of the whole cluster. */
@@ -101,7 +105,7 @@ export interface Role {
   /** What CONFIG SET can change. */
   readonly settings: { isReadOnly: boolean; user: string; password: string };
   /** REPLICAOF with an address. If that `isKnown` as a member's, nothing needs to be asked there. */
-  follow(primary: Address, isKnown: boolean): Promise<void>;
+  follow(primary: Address, isKnown: boolean, isBySentinel: boolean): Promise<void>;
   /** REPLICAOF NO ONE. */
   promote(isBySentinel: boolean): Promise<void>;
   /** FAILOVER to a member. */
@@ -124,6 +128,8 @@ export interface Replication {
   readonly role: Role;
   /** Null if the cluster has the same. Otherwise they apply at this server's ports, in addition to the cluster's. */
   readonly ownRules: OwnRules | null;
+  /** Whether `ownRules` have differed from the cluster's ever since they were read, so that they are probably meant to. */
+  readonly hasOwnFile: boolean;
   /** Those in this server's file and memory. */
   readonly digests: readonly UserDigest[];
   /** Those of all members that respond. Never rejects. */

@@ -42,6 +42,10 @@ const NO_FILE = error(
   'ERR This instance is not configured to use an ACL file. Only kvraft redis-server with the directive aclfile has one.',
 );
 
+const HAS_OWN_FILE = error(
+  "ERR This replica has other users than its primary, and ACL SAVE would replace them with the cluster's: edit the file, and run ACL LOAD",
+);
+
 const hasOtherRoles = (name: string): KvraftError =>
   invalid(
     `ACL rules cannot describe the roles of the user '${name}': change it with kvraft user and kvraft role, or if it is from a ` +
@@ -275,9 +279,11 @@ const withFile =
   (action: 'load' | 'save') =>
   (client: RedisClient): ResultOrTask =>
     changing(client, `acl|${action}`, async (users) => {
-      const { acl } = client.setup.cluster;
+      const { acl, replication } = client.setup.cluster;
       if (acl === undefined || acl.file === '') return NO_FILE;
-      await users[action](acl);
+      if (replication?.hasOwnFile !== true) await users[action](acl);
+      else if (action === 'save') return HAS_OWN_FILE;
+      else acl.noteSynced(acl.read());
       return OK;
     });
 

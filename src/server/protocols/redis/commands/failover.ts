@@ -54,14 +54,14 @@ function replicaOf(client: RedisClient, [, host = '', portText = '']: Args): Res
   if (!isPromotion && !/^[\w.:%-]{1,255}$/.test(host)) return error('ERR Invalid master host');
   if (cluster.snapshots?.isLoading === true) return error(LOADING_FILES);
   client.killsLocally = true;
+  // Both kinds of Sentinel give their connections such a name.
+  const isBySentinel = client.name.startsWith('sentinel-');
   return later(client, async () => {
-    // Both kinds of Sentinel give their connections such a name.
-    if (isPromotion) await roleOf(client).promote(client.name.startsWith('sentinel-'));
-    else
-      await roleOf(client).follow(
-        { host, port },
-        (await formedSet(cluster)?.memberAt({ host, port })) != null,
-      );
+    if (isPromotion) await roleOf(client).promote(isBySentinel);
+    else {
+      const isKnown = (await formedSet(cluster)?.memberAt({ host, port })) != null;
+      await roleOf(client).follow({ host, port }, isKnown, isBySentinel);
+    }
     return OK;
   });
 }

@@ -1,6 +1,5 @@
 /**
- * Every server is also a Sentinel. All servers accept all commands, but naming the leader saves a client's writes one
- * network hop.
+ * Every server is also a Sentinel. It names the leader, which is never read-only, and saves a client's writes one network hop.
  */
 import { option } from '../../../../state/redis/arguments.ts';
 import { containerOf } from '../../../../state/redis/command.ts';

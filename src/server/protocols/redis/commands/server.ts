@@ -99,7 +99,7 @@ export const serverHandlers = {
   'config|resetstat': resetStatistics,
   role,
   lastsave: lastSave,
-  // Every server accepts reads and writes.
+  // These matter only in Redis Cluster.
   readonly: () => OK,
   readwrite: () => OK,
   // There are never any modules.
