@@ -32,6 +32,7 @@ const REASONS: Readonly<Record<string, readonly Reason[]>> = {
   'replication/replica/fitness/fitness.ts': ['recent-handover'],
   'replication/replica/integrity/damage.ts': ['data-damaged'],
   'replication/replica/members/founding.ts': ['server-waiting', 'server-down'],
+  'replication/replica/members/takeover.ts': ['server-down'],
   'replication/replica/space/space-reserve.ts': ['disk-low', 'disk-low'],
   'server/config/configured-address.ts': [ADVICE],
   'server/config/warnings.ts': [ADVICE, ADVICE],
@@ -60,6 +61,7 @@ const REASONS: Readonly<Record<string, readonly Reason[]>> = {
   'server/security/cluster-secret.ts': [ADVICE, ADVICE],
   'server/security/reach.ts': [ADVICE],
   'server/service/access/failed-logins.ts': ['logins-failing'],
+  'server/service/redis/inert-parameters.ts': [ADVICE],
   'server/service/refusals.ts': ['requests-refused', 'requests-refused'],
 };
 

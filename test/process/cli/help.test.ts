@@ -80,7 +80,7 @@ test('the top-level help fits one screen and lists every command under its curre
   const names = (await programFor('')).commands.map((command) => command.name());
   assert.deepEqual(
     listed,
-    names.filter((name) => !['remove', 'transfer', 'pod', 'settle'].includes(name)),
+    names.filter((name) => !['remove', 'transfer', 'pod', 'settle', 'detach'].includes(name)),
   );
   assert.doesNotMatch(stdout, /explain/);
 });
