@@ -62,6 +62,7 @@ const roster = (fields: Partial<Roster>): Roster => ({
 const leader = (fields: Partial<Roster> = {}, history: Answer['timeline'] = timeline(20)) =>
   fellow(0, { hasLeader: true, timeline: history, roster: roster(fields) });
 
+const JOINING = { stage: 'joining', appliedIndex: 0, at: endpointsOf(1) } as const;
 const WITH_IT = { members: [0, 1, 2], voters: [0, 1, 2] };
 const follower = (appliedIndex: number) =>
   fellow(2, {
@@ -147,6 +148,8 @@ const ROWS: Record<string, Row[]> = {
     ['has a verdict', { doubt: 'diverged' }, [leader()], 'refuse diverged'],
     ['is joining, and expected', { appliedIndex: 0 }, [leader({ entries: [{ id: 1, at: null }] })], 'stay'],
     ['is joining, has a state, and is expected', { stage: 'joining' }, [leader({ entries: [{ id: 1, at: null }] })], 'stay'],
+    ['is joining, and expected at its address', JOINING, [leader({ ...WITH_IT, entries: [{ id: 1, at: endpointsOf(1) }] })], 'stay'],
+    ['is joining, but its id has another address', JOINING, [leader({ ...WITH_IT, entries: [{ id: 1, at: endpointsOf(2) }] })], 'rebuild unused'],
     ['is joining, and forgotten', { appliedIndex: 0 }, [leader()], 'rebuild unused'],
   ],
   'a survivor': [

@@ -176,6 +176,10 @@ function whenRemoved(own: Local, fellows: readonly Answer[], { rebuilds }: Permi
   const led = fellows.filter(isLed).filter((each) => !isQuarantined(each) && !hasOtherHistory(own, each));
   if (own.hasLeader === true || led.length === 0) return null;
   const leader = led.find(({ roster }) => roster.isLeader);
+  // The leader expects this id elsewhere. A server that has received nothing yet loses nothing by asking for another.
+  const expectedAt = leader?.roster.entries.find(({ id }) => id === own.serverId)?.at ?? null;
+  if (rebuilds && own.stage === 'joining' && own.appliedIndex === 0 && own.at !== undefined)
+    if (expectedAt !== null && !isSameEndpoints(expectedAt, own.at)) return rebuild('unused', leader);
   const isReplaced =
     (own.isStale === true && hasQuorumAhead(own, led)) ||
     led.some(({ roster }) => roster.known.some((id) => isLaterIncarnation(id, own.member)));

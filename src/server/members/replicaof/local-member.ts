@@ -91,6 +91,11 @@ export class LocalMember {
     return this.parts.config.primary ?? this.record.follows ?? null;
   }
 
+  /** The address of this machine that the others reach, once a connection has shown it. */
+  get host(): string | undefined {
+    return this.#host ?? undefined;
+  }
+
   get endpoints(): ServerEndpoints {
     return this.parts.config.endpointsAt(this.#host ?? 'localhost');
   }
@@ -106,6 +111,7 @@ export class LocalMember {
       replaces: [...new Set([...replaces, ...local.replaces])].filter(isEarlier),
       invitedTo: isWaiting ? invitation?.clusterId : undefined,
       isCache: config.isCache,
+      at: stage === 'joining' ? this.endpoints : undefined,
       ...withoutStanding(local),
     };
   }
@@ -202,7 +208,7 @@ export class LocalMember {
   /** Turns a single server into the first member of its cluster. */
   becomeMember(): void {
     const { volume, server } = this.parts;
-    volume.updateMember({ stage: 'member', clusterId: this.local.clusterId, host: this.#host ?? undefined });
+    volume.updateMember({ stage: 'member', clusterId: this.local.clusterId, host: this.host });
     server.announce(this.endpoints);
   }
 

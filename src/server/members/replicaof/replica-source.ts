@@ -269,7 +269,7 @@ export class ReplicaSource implements Source {
         : successor.clusterId === clusterId || successor.replaces.includes(clusterId);
     const { clusterId: target = clusterId, replaces = [] } = successor ?? {};
     const invitation = isRelated ? { ...member.invitation, clusterId: target, replaces } : this.answers.claim;
-    const fields = { invitation, follows: successor?.address };
+    const fields = { invitation, follows: successor?.address, host: member.host };
     logger.warn(
       { clusterId: target },
       `${REASONS[reason]}: joining ${successor === undefined ? 'its primary' : addressText(successor.address)}`,

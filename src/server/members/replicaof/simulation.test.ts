@@ -52,3 +52,17 @@ test('after a crash has undone a load, the cluster no longer counts as replaced'
   await world.pass(2_000);
   assert.deepEqual(primary.volume.member.replaces, []);
 });
+
+test('an invited primary keeps its own address when it restarts to join', async () => {
+  const world = new World(1);
+  const operator = new Operator(world, world.deploy('a', { ...SETTINGS, hasNames: false }, 3));
+  const primary = operator.containers[0]!;
+  await FIRST_START.run(operator);
+  assert.ok(await world.until(() => primary.run?.server.local().electorates[0]?.length === 3, 20_000));
+  assert.ok(await world.acknowledges([primary]));
+  await world.pass(1_000);
+  await operator.wipe(primary);
+  world.start(primary);
+  assert.ok(await world.until(() => primary.volume.member.stage === 'waiting', 10_000, 1));
+  assert.equal(primary.volume.member.host, primary.ip);
+});
