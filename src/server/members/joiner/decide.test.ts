@@ -150,6 +150,7 @@ const ROWS: Record<string, Row[]> = {
     ['is joining, has a state, and is expected', { stage: 'joining' }, [leader({ entries: [{ id: 1, at: null }] })], 'stay'],
     ['is joining, and expected at its address', JOINING, [leader({ ...WITH_IT, entries: [{ id: 1, at: endpointsOf(1) }] })], 'stay'],
     ['is joining, but its id has another address', JOINING, [leader({ ...WITH_IT, entries: [{ id: 1, at: endpointsOf(2) }] })], 'rebuild unused'],
+    ['is joining the successor of the cluster that its source waits for', { ...JOINING, isUnused: true, replaces: ['old'] }, [source({ stage: 'waiting', isUnused: true, invitedTo: 'old' })], 'stay'],
     ['is joining, and forgotten', { appliedIndex: 0 }, [leader()], 'rebuild unused'],
   ],
   'a survivor': [
@@ -166,6 +167,8 @@ const ROWS: Record<string, Row[]> = {
     ['is not the best', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE), fellow(2, { logEnd: { term: 3, index: 9 } })], 'stay'],
     ['is the best, but unknown to another', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE), fellow(2, { knows: [0, 2] })], 'stay'],
     ['does not know the best', CACHE, [emptied(0, CACHE), emptied(2, CACHE), fellow(3, { knows: [0, 1, 2, 3], logEnd: { term: 3, index: 9 } })], 'found'],
+    ['hears a removed server that does not know the best', { ...CACHE, electorates: [[0]], members: [0, 1, 2, 3] }, [emptied(0, CACHE), fellow(2, { knows: [0, 1, 2], logEnd: { term: 3, index: 9 } }), fellow(3, { knows: [0, 1, 3] })], 'stay'],
+    ['is unknown to another, and hears a joining server', { ...CACHE, electorates: [[0]], members: [0, 1, 2, 3] }, [emptied(0, CACHE), fellow(2, { knows: [0, 2] }), fellow(3, { knows: [0] })], 'stay'],
     ['finds other data at an address', PAIR, [stranger({ expected: 0 })], 'refuse other-cluster'],
     ['is a cache, and finds another one there', { ...PAIR, ...CACHE }, [stranger({ expected: 0, ...CACHE })], 'rebuild cache, keeping'],
     ['finds one that yields to it', { ...PAIR, ...CACHE }, [stranger({ expected: 0, hasLeader: false, ...CACHE })], 'refuse other-cluster'],

@@ -109,7 +109,8 @@ function withoutData(own: Local, answers: readonly Answer[], { rejoins }: Permis
 function whenUnused(own: Local, strangers: readonly Answer[], { followsOnly }: Permissions): Decision | null {
   if (!isEmpty(own)) return null;
   const leads = (other: Answer): boolean =>
-    hasCluster(other) || (other.invitedTo !== undefined && other.invitedTo !== own.clusterId);
+    hasCluster(other) ||
+    (other.invitedTo !== undefined && ![own.clusterId, ...own.replaces].includes(other.invitedTo));
   const successor = strangers.find((each) => (each.isSource && leads(each)) || replaces(each, own.clusterId));
   const isMisplaced = own.stage === 'alone' && followsOnly === true;
   return successor !== undefined || isMisplaced ? rebuild('unused', successor) : null;
@@ -240,7 +241,13 @@ function whenVolumesAreLost(
 
 /** A survivor does not wait for a member that it does not know, so such a member must leave the choice to the others. */
 function isBestSurvivor(own: Local, fellows: readonly Answer[]): boolean {
-  const views = [own.members, ...fellows.flatMap(({ knows }) => (knows?.length ? [knows] : []))];
+  const all = [{ ...own, knows: own.members }, ...fellows];
+  const { knows: current = own.members } =
+    all.find((each) => all.every((other) => outranks(each, other))) ?? {};
+  // No survivor waits for a server that has been removed, and one that is still joining knows too little.
+  const views = all.flatMap(({ serverId, knows }) =>
+    current.includes(serverId) && knows?.includes(serverId) ? [knows] : [],
+  );
   const isKnown = ({ serverId }: Standing): boolean => views.every((ids) => ids.includes(serverId));
   const candidates = fellows.filter(isKnown);
   if (!isKnown(own) && candidates.length > 0) return false;
@@ -257,7 +264,7 @@ function occupantOf(id: number, own: Local, answers: readonly Answer[]): Answer 
 }
 
 /** Orders the survivors by their logs, as an election does. */
-function outranks({ logEnd: own, serverId }: Local, { logEnd, serverId: otherId }: Answer): boolean {
+function outranks({ logEnd: own, serverId }: Standing, { logEnd, serverId: otherId }: Standing): boolean {
   if (own === undefined || logEnd === undefined) return false;
   return (own.term - logEnd.term || own.index - logEnd.index || otherId - serverId) >= 0;
 }
