@@ -19,11 +19,4 @@ async function run() {
   process.off('beforeExit', failUnfinished);
 }
 
-// npm only warns about an older Node.js, on which a server would fail later and without naming the cause.
-const oldest = require('../package.json').engines.node.slice('>='.length);
-const [major, minor] = process.versions.node.split('.').map((part, at) => part - oldest.split('.')[at]);
-if ((major || minor) >= 0) void run();
-else {
-  console.error(`kvraft needs Node.js ${oldest} or later, but this is ${process.versions.node}`);
-  process.exitCode = 2;
-}
+if (require('./node-version.cjs').isSupported) void run();

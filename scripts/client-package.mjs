@@ -109,9 +109,10 @@ export function buildClientPackage() {
   writeFileSync(join(folder, 'package.json'), `${JSON.stringify(own, null, 2)}\n`);
   writeCommonJs(folder, own.exports);
   mkdirSync(join(folder, 'bin'));
+  copyFileSync(join(root, 'bin', 'node-version.cjs'), join(folder, 'bin', 'node-version.cjs'));
   writeFileSync(
     join(folder, 'bin', 'kvraft.js'),
-    `#!/usr/bin/env node\nimport '../dist/commands/main.js';\n`,
+    `#!/usr/bin/env node\nimport { isSupported } from './node-version.cjs';\nif (isSupported) await import('../dist/commands/main.js');\n`,
     {
       mode: 0o755,
     },

@@ -6,7 +6,7 @@ import type { SystemSetup } from './system.ts';
 
 /** Another way to run kvraft's servers, which takes turns with the main one: an earlier build, or another Node.js. */
 export interface Variant {
-  /** `baseline`, or `node-` and a major version. */
+  /** `baseline`, or `node-` and a version. */
   readonly name: string;
   readonly setup: Pick<SystemSetup, 'checkout' | 'node'>;
 }
@@ -29,7 +29,7 @@ export function nodeProgram(path: string): string {
 /** A version such as `v26.15.1`. */
 export const nodeVersion = (node = 'node'): string => outputOf(node, '--version')?.trim() ?? 'unknown';
 
-export const nodeVariantName = (version: string): string => `node-${/\d+/.exec(version)?.[0]}`;
+export const nodeVariantName = (version: string): string => `node-${version.replace(/^v/, '')}`;
 
 export function variantsOf(baseline: string | undefined, otherNodes: readonly string[]): Variant[] {
   if (baseline !== undefined && !existsSync(join(baseline, 'bin', 'kvraft.js')))

@@ -13,8 +13,8 @@ export interface PortOptions {
   /** Connections that the kernel holds until they are accepted; Node's default when left out. */
   readonly backlog?: number;
   /**
-   * Sets `SO_REUSEPORT`, so that the kernel distributes connections among several listeners. Not all Node.js
-   * versions support it.
+   * Sets `SO_REUSEPORT`, so that the kernel distributes connections among several listeners. Not all operating
+   * systems support it.
    */
   readonly reusesPort?: boolean;
 }

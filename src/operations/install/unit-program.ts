@@ -33,7 +33,7 @@ export function checkProgram(user: FileOwner | null, variables: Readonly<Record<
     whyNotFound('node', path) ?? whyNotFound('kvraft', path) ?? whyNotRunnable(user ?? NOBODY, path);
   if (fault === null) return;
   const steps = [
-    ...(whyNotFound('node', path) === null
+    ...(whyNotFound('node', path) === null && !fault.includes('needs Node.js')
       ? []
       : [`sudo install ${shellWord(process.execPath)} /usr/local/bin/node`]),
     `sudo env "PATH=$PATH" npm install -g --prefix /usr/local ./kvraft-${programVersion}.tgz`,

@@ -129,7 +129,10 @@ async function replaceOthers(
   const told = new Set<PeerPort>();
   const isReplaced = async (other: PeerPort): Promise<boolean> => {
     const { clusterId } = (await standingAt(other)) ?? {};
-    if (clusterId === successor.replaces && (await ask(other, { successor }).then(Boolean, () => false)))
+    if (
+      clusterId === successor.replaces &&
+      (await other.ask('settle', { successor }).catch(() => null))?.settlement
+    )
       told.add(other);
     return clusterId === successor.clusterId;
   };
@@ -143,7 +146,7 @@ async function replaceOthers(
   warnUntold(left.filter((other) => !told.has(other)).map(nameOf));
   for (const other of left.filter((each) => told.has(each)))
     reporter.warn(
-      `${nameOf(other)} has given up the earlier data, but has not joined yet: run kvraft status in its container or directory`,
+      `${nameOf(other)} was told to give up the earlier data, but has not joined yet, and can still have it: run kvraft status in its container or directory`,
     );
 }
 
