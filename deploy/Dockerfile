@@ -33,13 +33,13 @@ RUN ln -s /opt/kvraft/bin/kvraft.js /usr/local/bin/kvraft \
 FROM installed AS redis
 # The user has the same ID as in those images. Debian's package would create it with another one.
 # Without Debian's directories for Redis, a configuration that names them cannot put data outside the volume.
-# Health checks for the Alpine images also use nc.
+# Health checks for the Alpine images also use nc, and Bitnami's charts compute the ids of their Sentinels with openssl.
 RUN groupadd --system --gid 999 redis \
   && useradd --system --uid 999 --gid 999 redis \
   && groupadd --system --non-unique --gid 999 valkey \
   && useradd --system --non-unique --uid 999 --gid 999 valkey \
   && apt-get update \
-  && apt-get install --yes --no-install-recommends redis-tools netcat-openbsd \
+  && apt-get install --yes --no-install-recommends redis-tools netcat-openbsd openssl \
   && rm -rf /var/lib/apt/lists/* /etc/redis /var/lib/redis /var/log/redis
 # Like Alpine's shell and unlike dash, bash executes the last command of `sh -c` in its own process, which gets the signals.
 # Every user can write to a new volume, because a Redis that saves nothing runs as any user.
@@ -52,6 +52,8 @@ RUN cd /usr/local/bin \
   && ln -s redis-server valkey-server \
   && ln -s redis-sentinel valkey-sentinel \
   && ln -s redis-cli valkey-cli \
+  && mkdir -p /opt/bitnami/scripts \
+  && for name in os log file validations; do ln -s /opt/kvraft/deploy/redis-image/libos.sh /opt/bitnami/scripts/lib$name.sh; done \
   && ln -sf bash /bin/sh \
   && ln -s bash /bin/ash \
   && install --directory --owner=999 --group=999 --mode=1777 /data /backups

@@ -8,7 +8,7 @@
 #   docker compose --file examples/compose.yaml exec redis kvraft status
 #
 # Applications in the same network connect to redis-any:6379. That name has the addresses of all three servers, and
-# each server accepts every command. Set REDIS_PASSWORD before you publish a port.
+# with replica-read-only no, each server accepts every command. Set REDIS_PASSWORD before you publish a port.
 name: kvraft-redis
 
 x-server: &server
@@ -29,15 +29,22 @@ x-server: &server
 services:
   redis:
     <<: *server
-    command: [redis-server, --requirepass, *password]
+    command: [redis-server, --requirepass, *password, --replica-read-only no]
     volumes: ['redis:/data']
   redis-2:
     <<: *server
-    command: [redis-server, --requirepass, *password, --masterauth, *password, --replicaof, redis, '6379']
+    command: &replica
+      - redis-server
+      - --requirepass
+      - *password
+      - --masterauth
+      - *password
+      - --replicaof redis 6379
+      - --replica-read-only no
     volumes: ['redis-2:/data']
   redis-3:
     <<: *server
-    command: [redis-server, --requirepass, *password, --masterauth, *password, --replicaof, redis, '6379']
+    command: *replica
     volumes: ['redis-3:/data']
 
 volumes:

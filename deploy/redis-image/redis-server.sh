@@ -33,6 +33,11 @@ unsupported() {
   esac
 }
 
+# The image itself has only the links to libos.sh there.
+has_bitnami_files() {
+  find /opt/bitnami -mindepth 1 ! -path /opt/bitnami/scripts ! -lname '*/libos.sh' 2>/dev/null | grep -q .
+}
+
 start() { exec "$(dirname "$(readlink -f "$0")")/kvraft.sh" redis-server "$@"; }
 
 # Bitnami's Sentinel has an image of its own, so only its variables distinguish it from a server.
@@ -41,10 +46,17 @@ is_bitnami_sentinel() {
     printenv | grep -Eq '^(REDIS|VALKEY)_((MASTER|PRIMARY)_(HOST|SET)|SENTINEL_(QUORUM|DOWN_AFTER_MILLISECONDS|FAILOVER_TIMEOUT))=.'
 }
 
+# Opstree's own images turn the operator's variables into a configuration, including the password for replication and TLS.
+case $#:${SETUP_MODE-} in
+  0:replication | 0:sentinel | 0:cluster)
+    refuse "this image does not read the variables of Opstree's operator (SETUP_MODE=$SETUP_MODE):" \
+      "turn on the operator's feature gate GenerateConfigInInitContainer" ;;
+esac
+
 if [ "$*" = --sentinel ] || { [ $# = 0 ] && is_bitnami_sentinel; }; then
   found=$(
     unsupported SENTINEL_TLS_ENABLED '[nNfF0]*' 'add tls-port and the other TLS directives'
-    [ ! -e /opt/bitnami ] || printf '\n  %s' 'the files in /opt/bitnami: name your sentinel.conf in the command'
+    ! has_bitnami_files || printf '\n  %s' 'the files in /opt/bitnami: name your sentinel.conf in the command'
   )
   [ -z "$found" ] || refuse "this image does not read these settings of Bitnami's. Give the container the command" \
     "redis-sentinel <file>, and replace them:$found"
@@ -89,7 +101,7 @@ if [ $# = 0 ] || [ "$1" = --use-data ] || [ "$1" = --skip-unsupported ]; then
     unsupported ACLFILE '' 'add --aclfile <file>'
     unsupported DISABLE_COMMANDS '' "add --rename-command <command> '' for each command"
     unsupported ALLOW_REMOTE_CONNECTIONS '[yYtT1]*' 'add --bind 127.0.0.1'
-    [ ! -e /opt/bitnami ] || printf '\n  %s' 'the files in /opt/bitnami: name your redis.conf as the first argument'
+    ! has_bitnami_files || printf '\n  %s' 'the files in /opt/bitnami: name your redis.conf as the first argument'
   )
   [ -z "$found" ] || refuse "this image does not read these settings of Bitnami's. Give the container the command" \
     "redis-server --appendonly yes --requirepass <password>, and replace them:$found"

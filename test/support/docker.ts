@@ -282,6 +282,11 @@ export class Docker {
     this.#addresses.delete(name);
   }
 
+  /** Gives a container another name until it is removed, as a Service of Kubernetes does once a pod is ready. */
+  addAlias(name: string, alias: string): void {
+    this.#hosts.addName(this.container(name).address, alias);
+  }
+
   /** Separates a container from some others, but not from the host. Returns the function that ends the partition. */
   partition(name: string, others: readonly string[]): () => void {
     const addresses = others.map((other) => this.container(other).address);

@@ -23,6 +23,10 @@ export class HostsFile {
     this.#write();
   }
 
+  addName(address: string, name: string): void {
+    this.add(address, [...(this.#names.get(address) ?? []), name]);
+  }
+
   remove(address: string): void {
     this.#names.delete(address);
     this.#write();

@@ -245,12 +245,27 @@ test("Sentinels and replicas start from their commands, and from Bitnami's varia
   assert.match(await redis(replica, 'role'), /^slave 127.0.0.1 7000/);
 });
 
+test("redis-cli has the option -t and Valkey's URIs", { skip }, async () => {
+  await using docker = new Docker(store);
+  const server = await serve(docker, [IMAGE]);
+  const client = await docker.run('--name=client', IMAGE, 'sleep', 'infinity');
+  await client.until('runs', async () => (await client.exec(['true'])).code === 0);
+  assert.equal(await sh(client, 'redis-cli -t 5 -h redis -n 1 set option -t'), 'OK\n');
+  assert.equal(await sh(client, 'valkey-cli -u valkey://redis:6379/1 -t 5 get option'), '-t\n');
+  assert.equal(await sh(server, 'redis-cli -t 1.5 blpop nothing 2'), '\n');
+  docker.partition('client', ['redis']);
+  const { code, stderr } = await client.exec('redis-cli -t 0.5 -h redis ping'.split(' '));
+  assert.equal(code, 1);
+  assert.match(stderr, /^Could not connect to Redis at redis:6379/);
+});
+
 test('a container stops if it would be open, run as root or lose its data', { skip }, async () => {
   await using docker = new Docker(store);
   await docker.shell('touch empty; install -d -o 999 private; umask 077; echo REDIS > private/dump.rdb');
   for (const [args, message] of [
     [`-v old:/bitnami/redis/data ${IMAGE}`, /keeps its data in \/data/],
     [`-v ./empty:/opt/bitnami/redis/mounted-etc/redis.conf ${IMAGE}`, /the files in \/opt\/bitnami/],
+    [`-e SETUP_MODE=replication ${IMAGE}`, /GenerateConfigInInitContainer/],
     [`-e REDIS_TLS_ENABLED=yes ${IMAGE}`, /REDIS_TLS_ENABLED/],
     [`-e VALKEY_DISABLE_COMMANDS=FLUSHALL ${IMAGE}`, /VALKEY_DISABLE_COMMANDS/],
     [`-e REDIS_REPLICATION_MODE=replica ${IMAGE}`, /needs REDIS_MASTER_HOST/],

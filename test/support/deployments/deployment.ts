@@ -1,5 +1,5 @@
 /** Starts, replaces and removes the containers of a deployment, as Compose or Kubernetes would. */
-import { rmSync } from 'node:fs';
+import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { StatusRow } from '#dist/server/status/status.js';
 import { COMMAND_MS_MAX, Docker, succeeded, type Container } from '../docker.ts';
@@ -25,6 +25,7 @@ export class Deployment {
   /** When the latest container started, by `Date.now`. */
   startedAtMs = 0;
   readonly #running = new Set<Service>();
+  readonly #ready = new Set<Service>();
   readonly #started: [name: string, container: Container][] = [];
 
   private constructor(docker: Docker, shape: Shape, system: System) {
@@ -64,7 +65,7 @@ export class Deployment {
     return [...this.#running];
   }
 
-  /** Redis's replicas refuse writes, so its applications use the primary's name in the place of the shared one. */
+  /** Redis's replicas keep their writes to themselves, so its applications use the primary's name in the place of the shared one. */
   get endpoint(): Endpoint {
     const { endpoint, servers, sentinels } = this.shape;
     return this.system === 'kvraft' || sentinels !== undefined
@@ -79,9 +80,12 @@ export class Deployment {
 
   /** Returns the function that starts the container. */
   async #create(service: Service, more: readonly string[] = []): Promise<() => void> {
-    const { name, init, command } = service;
+    const { name, init, command, sidecars = [], emptyDirs = [] } = service;
+    for (const volume of emptyDirs) this.createVolume(volume);
     const options = [`--name=${name}`, ...service.options, ...more];
-    const image = this.system === 'kvraft' ? [IMAGE] : [UNPROTECTED, ...originalOf(this.shape)];
+    const { originalOptions = [] } = this.shape;
+    const image =
+      this.system === 'kvraft' ? [IMAGE] : [UNPROTECTED, ...originalOptions, ...originalOf(this.shape)];
     if (init !== undefined) {
       const container = await this.docker.run(
         ...options,
@@ -92,8 +96,13 @@ export class Deployment {
       succeeded(await container.main.ended(COMMAND_MS_MAX));
     }
     const start = await this.docker.create(...options, ...image, ...command);
+    const starts = new Map([[name, start]]);
+    for (const each of sidecars) {
+      const pod = [`--name=${each.name}`, `--network=container:${name}`];
+      starts.set(each.name, await this.docker.create(...pod, ...each.options, ...image, ...each.command));
+    }
     return () => {
-      this.#started.push([name, start()]);
+      for (const [each, run] of starts) this.#started.push([each, run()]);
       this.#running.add(service);
       this.startedAtMs = Date.now();
     };
@@ -101,7 +110,22 @@ export class Deployment {
 
   async remove(service: Service, signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
     this.#running.delete(service);
+    this.#ready.delete(service);
+    const { sidecars = [] } = service;
+    const hooks = [service, ...sidecars].flatMap(({ name, preStop }) =>
+      signal === 'SIGTERM' && preStop !== undefined ? this.docker.container(name).exec(preStop) : [],
+    );
+    await Promise.all(hooks);
+    await Promise.all(sidecars.map(({ name }) => this.docker.container(name).stop(signal)));
     await this.docker.remove(service.name, signal);
+  }
+
+  /** Replaces a volume with an empty one that every user can write to, as in Kubernetes. */
+  createVolume(name: string): void {
+    const directory = this.docker.volume(name);
+    rmSync(directory, { recursive: true, force: true });
+    mkdirSync(directory, { recursive: true });
+    chmodSync(directory, 0o777);
   }
 
   removeVolume({ name }: Service): void {
@@ -111,7 +135,7 @@ export class Deployment {
   /** Like Compose, this creates all containers before it starts them. */
   async up(): Promise<void> {
     const { servers, sentinels = [], isOrdered = false } = this.shape;
-    if (isOrdered) return this.startInOrder(servers);
+    if (isOrdered) return this.startInOrder([...servers, ...sentinels]);
     const starts = await Promise.all([...servers, ...sentinels].map((service) => this.#create(service)));
     for (const start of starts) start();
   }
@@ -135,11 +159,22 @@ export class Deployment {
     }
   }
 
+  /** The containers of the running Sentinels. */
+  get sentinels(): Service[] {
+    const { sentinels = [] } = this.shape;
+    const sidecars = this.servers.flatMap((server) => server.sidecars?.slice(0, 1) ?? []);
+    return [...sentinels.filter((sentinel) => this.#running.has(sentinel)), ...sidecars];
+  }
+
   /** Sends commands, one on each line, and returns the replies, separated by spaces. */
-  async ask({ name }: Service, commands: string): Promise<string> {
-    const cli = ['redis-cli', ...this.shape.cli];
+  async ask({ name }: Service, commands: string, options = this.shape.cli): Promise<string> {
+    const cli = ['redis-cli', ...options];
     const { stdout, stderr } = await this.docker.container(name).exec(cli, [], Buffer.from(`${commands}\n`));
     return (stdout + stderr).trim().replaceAll(/\r?\n/g, ' ');
+  }
+
+  askSentinel(sentinel: Service, commands: string): Promise<string> {
+    return this.ask(sentinel, commands, ['-p', '26379', ...(this.shape.sentinelLogin ?? [])]);
   }
 
   /** Waits until monitoring shows one primary with all other servers as its replicas, and returns the primary. */
@@ -159,11 +194,10 @@ export class Deployment {
     }).catch((cause: unknown) => {
       throw new Error(`the servers have not settled:\n${reports.join('\n')}`, { cause });
     });
-    for (const { name } of this.shape.sentinels ?? [])
-      await this.#poll(`${name} knows the replicas`, async () => {
-        const command = 'redis-cli -p 26379 sentinel replicas shop'.split(' ');
-        const { stdout } = await this.docker.container(name).exec(command);
-        return (stdout.match(/^master-link-status\nok$/gm)?.length ?? 0) >= this.servers.length - 1;
+    for (const sentinel of this.sentinels)
+      await this.#poll(`${sentinel.name} knows the replicas`, async () => {
+        const replicas = await this.askSentinel(sentinel, `sentinel replicas ${this.shape.endpoint.name}`);
+        return (replicas.match(/master-link-status ok/g)?.length ?? 0) >= this.servers.length - 1;
       });
     if (this.system === 'kvraft' && this.servers.length >= 3) await this.#hasThreeVoters(primary);
     return primary;
@@ -179,19 +213,25 @@ export class Deployment {
     });
   }
 
-  async #healthy({ name, health }: Service): Promise<void> {
-    const container = this.docker.container(name);
-    await this.#poll(
-      `${name} passes its health check`,
-      async () => (await container.exec(health)).code === 0,
-    );
+  async #healthy(service: Service): Promise<void> {
+    for (const { name, health } of [service, ...(service.sidecars ?? [])])
+      await this.#poll(
+        `${name} passes its health check`,
+        async () => (await this.docker.container(name).exec(health)).code === 0,
+      );
+    if (this.#ready.has(service)) return;
+    this.#ready.add(service);
+    if (service.readyAlias !== undefined) this.docker.addAlias(service.name, service.readyAlias);
   }
 
   #poll<T>(what: string, probe: () => Promise<T | undefined | false>): Promise<T> {
     const check = async (): Promise<T | undefined | false> => {
-      for (const { name } of this.#running)
+      for (const { name } of this.services.flatMap((service) => [service, ...(service.sidecars ?? [])]))
         if (!this.docker.container(name).isRunning) throw new Error(`${name} has exited`);
-      return (await probe()) || sleep(PROBE_INTERVAL_MS, false);
+      const result = await probe();
+      if (result) return result;
+      await this.shape.reconcile?.(this);
+      return sleep(PROBE_INTERVAL_MS, false);
     };
     return until(what, check, COMMAND_MS_MAX);
   }

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { Compose } from '../compose.ts';
 import type { Docker } from '../docker.ts';
 import type { ProgramName } from '../programs.ts';
+import type { Deployment } from './deployment.ts';
 
 export const IMAGE = 'kvraft-redis';
 
@@ -18,6 +19,14 @@ export interface Service {
   readonly init?: readonly string[];
   /** The command of the health check or probe. */
   readonly health: readonly string[];
+  /** The command that runs before the container gets SIGTERM. */
+  readonly preStop?: readonly string[];
+  /** The other containers of its pod, the Sentinel first. They share its address, and start and stop with it. */
+  readonly sidecars?: readonly Service[];
+  /** The named volumes that are empty at each start. */
+  readonly emptyDirs?: readonly string[];
+  /** A name that leads to it only after it has passed its probe. */
+  readonly readyAlias?: string;
 }
 
 /** How an application connects. */
@@ -42,8 +51,13 @@ export interface Shape {
   readonly sentinels?: readonly Service[];
   /** Whether each server starts only after the one before it has passed its probe. */
   readonly isOrdered?: boolean;
+  /** One pass of an operator, which runs whenever the deployment waits for something. */
+  readonly reconcile?: (deployment: Deployment) => Promise<void>;
+  /** Options of `docker run` that add what only the deployment's own image has. */
+  readonly originalOptions?: readonly string[];
   /** The options with which `redis-cli` connects inside a container. */
   readonly cli: readonly string[];
+  readonly sentinelLogin?: readonly string[];
   /** Has the Sentinels, or the name that all servers share. */
   readonly endpoint: Endpoint;
 }
@@ -51,10 +65,10 @@ export interface Shape {
 /** Creates the files that the containers mount, and returns the containers. */
 export type ShapeFactory = (docker: Docker) => Promise<Shape>;
 
-const PASSWORD = 'correct-horse';
-const LOGIN = ['--no-auth-warning', '-a', PASSWORD];
+export const PASSWORD = 'correct-horse';
+export const LOGIN = ['--no-auth-warning', '-a', PASSWORD];
 
-function writeLines(docker: Docker, file: string, lines: readonly string[]): void {
+export function writeLines(docker: Docker, file: string, lines: readonly string[]): void {
   writeFileSync(join(docker.directory, file), `${lines.join('\n')}\n`);
 }
 
@@ -116,7 +130,7 @@ export const withOneReplica: ShapeFactory = async () => ({
   server: 'redis-server-6',
   servers: [
     { name: 'master', flags: [] },
-    { name: 'slave', flags: ['--slaveof', 'master', '6379'] },
+    { name: 'slave', flags: ['--slaveof', 'master', '6379', '--slave-read-only', 'no'] },
   ].map(({ name, flags }) => ({
     name,
     options: [`--volume=${name}:/data`],
@@ -129,7 +143,7 @@ export const withOneReplica: ShapeFactory = async () => ({
 
 const POD_DOMAIN = 'valkey-headless.shop.svc.cluster.local';
 
-const INIT_SCRIPT = `set -eu
+const initScript = (replicationUser: string): string => `set -eu
 digest() { printf %s "$(cat "/secrets/$1")" | sha256sum | cut -c 1-64; }
 mkdir -p /data/conf
 date > /data/init.log
@@ -137,45 +151,50 @@ rm -f /etc/valkey/users.acl
 cat > /etc/valkey/users.acl <<END
 user default on #$(digest default) ~* &* +@all
 user shop on #$(digest shop) ~* &* +@all -@admin
+user copier on #$(digest default) +psync +replconf +ping
 END
 chmod 400 /etc/valkey/users.acl
 exec > /data/conf/valkey.conf
 printf '%s\\n' 'port 6379' 'protected-mode no' 'bind * -::*' 'dir /data' 'aclfile /etc/valkey/users.acl'
-printf '%s\\n' 'min-replicas-to-write 1' 'min-replicas-max-lag 10'
+printf '%s\\n' 'min-replicas-to-write 1' 'min-replicas-max-lag 10' 'replica-read-only no'
 [ "\${HOSTNAME##*-}" = 0 ] || cat <<END
 replicaof valkey-0.${POD_DOMAIN} 6379
 replica-announce-ip $HOSTNAME.${POD_DOMAIN}
-masteruser default
+masteruser ${replicationUser}
 masterauth $(cat /secrets/default)
 END`;
 
 /** As in Valkey's chart, the pods are restricted, the probe does not log in, and the Service `valkey-read` has all pods. */
-export const statefulSet: ShapeFactory = async (docker) => {
-  const names = [0, 1, 2, 3, 4].map((ordinal) => `valkey-${ordinal}`);
-  writeLines(docker, 'init.sh', [INIT_SCRIPT]);
-  await docker.shell(`install -d -m 777 secrets ${names.map((name) => `${name}-acl`).join(' ')}
+export const valkeyChart =
+  (replicationUser: 'default' | 'copier', ...options: string[]): ShapeFactory =>
+  async (docker) => {
+    const names = [0, 1, 2, 3, 4].map((ordinal) => `valkey-${ordinal}`);
+    writeLines(docker, 'init.sh', [initScript(replicationUser)]);
+    await docker.shell(`install -d -m 777 secrets ${names.map((name) => `${name}-acl`).join(' ')}
     echo ${PASSWORD} > secrets/default; echo battery-staple > secrets/shop; chmod 644 init.sh secrets/*`);
-  const pods = names.map((name) => ({
-    name,
-    options: [
-      ...[`--hostname=${name}`, `--network-alias=${name}.${POD_DOMAIN}`, '--network-alias=valkey-read'],
-      ...['--user=999:1000', '--read-only', '--cap-drop=ALL', '--entrypoint=valkey-server'],
-      ...[`--volume=${name}:/data`, `--volume=./${name}-acl:/etc/valkey`],
-      ...['--volume=./init.sh:/scripts/init.sh:ro', '--volume=./secrets:/secrets:ro'],
-    ],
-    init: ['sh', '/scripts/init.sh'],
-    command: ['/data/conf/valkey.conf'],
-    health: ['valkey-cli', 'ping'],
-  }));
-  return {
-    server: 'valkey-server',
-    servers: pods.slice(0, 3),
-    moreServers: pods.slice(3),
-    isOrdered: true,
-    cli: LOGIN,
-    endpoint: { host: 'valkey-read', username: 'shop', password: 'battery-staple' },
+    const pods = names.map((name) => ({
+      name,
+      options: [
+        ...[`--hostname=${name}`, `--network-alias=${name}.${POD_DOMAIN}`, '--network-alias=valkey-read'],
+        ...['--user=999:1000', '--read-only', '--cap-drop=ALL', '--entrypoint=valkey-server'],
+        ...[`--volume=${name}:/data`, `--volume=./${name}-acl:/etc/valkey`],
+        ...['--volume=./init.sh:/scripts/init.sh:ro', '--volume=./secrets:/secrets:ro', ...options],
+      ],
+      init: ['sh', '/scripts/init.sh'],
+      command: ['/data/conf/valkey.conf'],
+      health: ['valkey-cli', 'ping'],
+    }));
+    return {
+      server: 'valkey-server',
+      servers: pods.slice(0, 3),
+      moreServers: pods.slice(3),
+      isOrdered: true,
+      cli: LOGIN,
+      endpoint: { host: 'valkey-read', username: 'shop', password: 'battery-staple' },
+    };
   };
-};
+
+export const statefulSet = valkeyChart('default');
 
 /** All containers and clients share one certificate, which has only the names that applications use. */
 export const withTls: ShapeFactory = async (docker) => {
@@ -187,7 +206,8 @@ export const withTls: ShapeFactory = async (docker) => {
     chmod 644 ca.crt redis.*`);
   const cli = '-p 6380 --tls --cacert /tls/ca.crt --cert /tls/redis.crt --key /tls/redis.key';
   const flags = `--port 0 --tls-port 6380 --tls-replication yes --tls-ca-cert-file /tls/ca.crt
-    --tls-cert-file /tls/redis.crt --tls-key-file /tls/redis.key --appendonly yes --appendfsync always`;
+    --tls-cert-file /tls/redis.crt --tls-key-file /tls/redis.key --appendonly yes --appendfsync always
+    --replica-read-only no`;
   const servers = ['store-1', 'store-2', 'store-3'].map((name, at) => ({
     name,
     options: [`--volume=${name}:/data`, '--volume=./tls:/tls:ro', '--network-alias=store'],

@@ -1,0 +1,50 @@
+/** Runs pods like those of the common charts and operators on Redis or Valkey, and then on the image `kvraft-redis`. */
+import { after, before, test } from 'node:test';
+import { bitnamiChart, redisHaChart } from '../../support/deployments/charts.ts';
+import { Deployment } from '../../support/deployments/deployment.ts';
+import { runLifeCycle } from '../../support/deployments/life-cycle.ts';
+import { opstreeOperator, spotahomeOperator } from '../../support/deployments/operators.ts';
+import { valkeyChart } from '../../support/deployments/shapes.ts';
+import { imageNode, ImageStore } from '../../support/image.ts';
+import { whyNoNamespaces } from '../../support/namespaces.ts';
+import { skipWithout } from '../../support/platforms.ts';
+import { useProductionTimeouts } from '../../support/processes.ts';
+import { whyWithout } from '../../support/programs.ts';
+import { buildOriginal } from '../../support/redis-services.ts';
+
+useProductionTimeouts();
+
+const skip =
+  whyNoNamespaces() ||
+  skipWithout(imageNode) ||
+  whyWithout('buildah', 'runc', 'debian-bookworm.tar') ||
+  whyWithout('redis-server', 'redis-server-6', 'redis-server-8', 'valkey-server');
+
+let store: ImageStore;
+
+before(async () => {
+  if (skip) return;
+  store = new ImageStore();
+  await store.build('redis');
+  await buildOriginal(store);
+});
+
+after(async () => void (skip || (await store[Symbol.asyncDispose]())));
+
+for (const [name, shape, swap] of [
+  ["Bitnami's chart with Sentinels", bitnamiChart(true), 'rolling'],
+  ["Bitnami's chart without Sentinels", bitnamiChart(false), 'rolling'],
+  ['the chart redis-ha of Argo CD', redisHaChart, 'from zero'],
+  [
+    "Valkey's chart with a user that can only replicate",
+    valkeyChart('copier', '--env=KVRAFT_REPLICA_USERS=copier'),
+    'rolling',
+  ],
+  ["Spotahome's operator", spotahomeOperator, 'from zero'],
+  ["Opstree's operator", opstreeOperator, 'rolling'],
+] as const)
+  test(`${name} keeps one master and its data through restarts and failures`, { skip }, (t) =>
+    Deployment.run(store, shape, 'original', (deployment) =>
+      runLifeCycle(deployment, swap, (step) => t.diagnostic(step)),
+    ),
+  );
