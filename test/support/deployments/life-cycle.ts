@@ -45,7 +45,11 @@ class Steps {
   async restore(server: Service): Promise<void> {
     await this.#deployment.startInOrder([server]);
     const reply = await this.#deployment.ask(server, 'get steps');
-    assert.match(reply, new RegExp(`^(?:${this.#count}$|MASTERDOWN|LOADING|Error|Could not connect)`), server.name);
+    assert.match(
+      reply,
+      new RegExp(`^(?:${this.#count}$|MASTERDOWN|LOADING|Error|Could not connect)`),
+      server.name,
+    );
   }
 
   /** Without a volume, the data goes with the last pod, as it does with Redis. */
