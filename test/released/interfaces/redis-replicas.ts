@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Program } from '../../support/command.ts';
 import { executableOf } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 import { startRedisServer, STEADY_VARIABLES, untilReply, type RedisServer } from '../stored/redis-volume.ts';
 import { comparable, run, type Call } from './commands.ts';
 import { fieldsOf, type Interface } from './interface.ts';
@@ -76,6 +77,15 @@ sentinel> SENTINEL CKQUORUM shop # types; sentinel> SENTINEL SET shop quorum 1; 
   { on: 'second', ...run('redis-server --write-back', 'code') },
 ];
 
+/** Applies the upgrade steps of 0.7.0 (docs/upgrading.md#replicas-are-read-only). */
+function upgraded(request: Request): Request {
+  if ('configuration' in request && request.configuration.includes('replicaof'))
+    return { ...request, flags: ['--replica-read-only', 'no'] };
+  if ('command' in request && request.command === 'REPLICAOF NO ONE')
+    return { ...request, on: 'primary', command: `FAILOVER TO 127.0.0.1 $${request.on}` };
+  return request;
+}
+
 /** A `kvraft redis-server` with two replicas and a Sentinel, and what the servers say to each other at their Redis ports. */
 export const redisReplicas: Interface<Request> = {
   name: 'redis-replicas',
@@ -90,7 +100,8 @@ export const redisReplicas: Interface<Request> = {
     const filled = (text: string): string =>
       text.replaceAll(/\$(\w+)/g, (_, name: string) => `${portOf(name)}`);
     return {
-      async answer(request) {
+      async answer(recorded) {
+        const request = build === root ? upgraded(recorded) : recorded;
         const cwd = join(parent, request.on);
         if ('arguments' in request) {
           const command = new Program(executableOf(build), request.arguments, { cwd });

@@ -107,7 +107,9 @@ export async function withReplicaSet<T>(
   const servers: RedisServer[] = [];
   try {
     for (const name of MEMBERS) {
-      const flags = servers.slice(0, 1).flatMap(({ port }) => ['--replicaof', '127.0.0.1', `${port}`]);
+      const flags = servers
+        .slice(0, 1)
+        .flatMap(({ port }) => ['--replicaof', '127.0.0.1', `${port}`, '--replica-read-only', 'no']);
       servers.push(await startRedisServer(root, join(cwd, name), flags, STEADY_VARIABLES));
     }
     for (const { port } of servers) await untilReply(port, [['DEL', 'none']], /:0/);

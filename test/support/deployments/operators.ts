@@ -1,8 +1,7 @@
 /** The pods of Spotahome's and Opstree's operators, and the commands with which those form the replication at run time. */
 import assert from 'node:assert/strict';
 import { claims, configMap, ORDINALS, restricted } from './charts.ts';
-import type { Deployment } from './deployment.ts';
-import { LOGIN, PASSWORD, type Service, type ShapeFactory } from './shapes.ts';
+import { LOGIN, PASSWORD, type Operated, type Service, type ShapeFactory } from './shapes.ts';
 
 const AUTHENTICATION = `requirepass ${PASSWORD}\nmasterauth ${PASSWORD}\nrepl-diskless-sync-delay 0`;
 
@@ -14,7 +13,7 @@ interface Pod {
 }
 
 /** The servers from the oldest to the newest, or none unless all of them respond. */
-async function observe(deployment: Deployment): Promise<Pod[]> {
+async function observe(deployment: Operated): Promise<Pod[]> {
   const pods: Pod[] = [];
   for (const service of deployment.services.filter((each) => deployment.servers.includes(each))) {
     const info = await deployment.ask(service, 'info replication');
@@ -26,11 +25,11 @@ async function observe(deployment: Deployment): Promise<Pod[]> {
 
 const isMaster = ({ info }: Pod): boolean => info.includes('role:master');
 
-async function follow(deployment: Deployment, pods: readonly Pod[], master: Pod): Promise<void> {
+async function follow(deployment: Operated, pods: readonly Pod[], master: Pod): Promise<void> {
   for (const pod of pods) if (pod !== master) await deployment.ask(pod.service, `slaveof ${master.ip} 6379`);
 }
 
-async function reconcileSpotahome(deployment: Deployment): Promise<void> {
+async function reconcileSpotahome(deployment: Operated): Promise<void> {
   const { sentinels } = deployment;
   const pods = await observe(deployment);
   if (pods.length === 0 || sentinels.length === 0) return;
@@ -117,7 +116,7 @@ save 900 1\nAppendonly yes\nAppendfilename "Appendonly.aof"\ndir /data`,
   }));
   await claims(docker, servers);
   let lastMaster = servers[0];
-  const reconcile = async (deployment: Deployment): Promise<void> => {
+  const reconcile = async (deployment: Operated): Promise<void> => {
     const pods = await observe(deployment);
     const masters = pods.filter(isMaster);
     const withReplicas = masters.find(({ info }) => !info.includes('connected_slaves:0'));

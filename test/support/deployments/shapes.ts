@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { Compose } from '../compose.ts';
 import type { Docker } from '../docker.ts';
 import type { ProgramName } from '../programs.ts';
-import type { Deployment } from './deployment.ts';
 
 export const IMAGE = 'kvraft-redis';
 
@@ -27,6 +26,16 @@ export interface Service {
   readonly emptyDirs?: readonly string[];
   /** A name that leads to it only after it has passed its probe. */
   readonly readyAlias?: string;
+}
+
+/** What an operator sees of a running deployment. */
+export interface Operated {
+  readonly docker: Docker;
+  readonly services: readonly Service[];
+  readonly servers: readonly Service[];
+  readonly sentinels: readonly Service[];
+  ask(server: Service, commands: string): Promise<string>;
+  askSentinel(sentinel: Service, commands: string): Promise<string>;
 }
 
 /** How an application connects. */
@@ -52,7 +61,7 @@ export interface Shape {
   /** Whether each server starts only after the one before it has passed its probe. */
   readonly isOrdered?: boolean;
   /** One pass of an operator, which runs whenever the deployment waits for something. */
-  readonly reconcile?: (deployment: Deployment) => Promise<void>;
+  readonly reconcile?: (deployment: Operated) => Promise<void>;
   /** Options of `docker run` that add what only the deployment's own image has. */
   readonly originalOptions?: readonly string[];
   /** The options with which `redis-cli` connects inside a container. */

@@ -243,7 +243,8 @@ export class KeyRotation {
       return waitedMs < FETCH_MS ? undefined : logger.failed('key-rotation', message);
     }
     // Those that are running must help to commit the removal of those that are down.
-    const victim = lacking.find((voter) => reports.get(voter) === null) ?? (lacking[0] as number);
+    const victim = lacking.find((voter) => reports.get(voter) === null) ?? lacking[0];
+    assert(victim !== undefined, 'a voter lacks the keys');
     logger.warn({ peer: victim }, 'removing a voter that cannot log in with a current password');
     await askLeader({ kind: 'remove', server: victim }, [network.askSelf]);
   }
