@@ -132,7 +132,7 @@ export class ServerRole implements Role {
     else logger.succeeded('role');
   }
 
-  async follow(primary: Endpoint, isKnown: boolean, isBySentinel: boolean): Promise<void> {
+  async follow(primary: Endpoint, known: number | null, isBySentinel: boolean): Promise<void> {
     const member = this.#member;
     const { stage, isUnused } = member.local;
     const { primary: current } = this.settings;
@@ -142,8 +142,8 @@ export class ServerRole implements Role {
     if (stage === 'alone' && !isUnused && isBySentinel)
       throw invalid('this server has data of its own: to make it a replica, give it replicaof');
     if (stage === 'alone' || stage === 'waiting') return this.#restartAs(primary);
-    if (!isKnown && !isUnused) await this.#checkFellow(primary);
-    this.#become(primary);
+    if (known === null && !isUnused) await this.#checkFellow(primary);
+    this.#become(primary, known);
   }
 
   /** After a restart of all containers, the recorded addresses are outdated. */
@@ -192,7 +192,7 @@ export class ServerRole implements Role {
     const at = this.#member.local.entries.find(({ id }) => id === server)?.at ?? null;
     if (at === null) throw invalid('FAILOVER target HOST and PORT is not a replica.');
     await this.#change({ kind: 'transfer', server });
-    this.#become({ host: at.host, port: at.logPort });
+    this.#become({ host: at.host, port: at.logPort }, server);
     await askMembers(this.#member, 'redis-succeed', server);
   }
 
@@ -244,7 +244,7 @@ export class ServerRole implements Role {
   }
 
   /** As in Redis, a restart brings back the configured role. That needs a configuration which has made the server a member. */
-  #become(primary: Endpoint | null): void {
+  #become(primary: Endpoint | null, serverId: number | null = null): void {
     const member = this.#member;
     const { logger } = member.parts;
     const isLasting = member.record.told !== undefined || this.isUndecided;
@@ -253,6 +253,9 @@ export class ServerRole implements Role {
     if (isLasting) member.remember(roleFields(this.settings));
     if (!isChange) return;
     this.#parts.source.contacts.forgetPrimary();
+    // Until it has met a member there, even a writable replica refuses writes.
+    if (primary !== null && serverId !== null)
+      member.remember({ met: { address: addressText(primary), serverId } });
     reportToldRole(member.record, this.settings, logger);
     logger.succeeded('role');
     logger.info(

@@ -104,8 +104,8 @@ export interface Role {
   readonly expectedMaster: number | null;
   /** What CONFIG SET can change. */
   readonly settings: { isReadOnly: boolean; user: string; password: string };
-  /** REPLICAOF with an address. If that `isKnown` as a member's, nothing needs to be asked there. */
-  follow(primary: Address, isKnown: boolean, isBySentinel: boolean): Promise<void>;
+  /** REPLICAOF with an address. If a member is `known` to have it, nothing needs to be asked there. */
+  follow(primary: Address, known: number | null, isBySentinel: boolean): Promise<void>;
   /** REPLICAOF NO ONE. */
   promote(isBySentinel: boolean): Promise<void>;
   /** FAILOVER to a member. */

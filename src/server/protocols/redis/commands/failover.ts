@@ -59,8 +59,8 @@ function replicaOf(client: RedisClient, [, host = '', portText = '']: Args): Res
   return later(client, async () => {
     if (isPromotion) await roleOf(client).promote(isBySentinel);
     else {
-      const isKnown = (await formedSet(cluster)?.memberAt({ host, port })) != null;
-      await roleOf(client).follow({ host, port }, isKnown, isBySentinel);
+      const known = (await formedSet(cluster)?.memberAt({ host, port })) ?? null;
+      await roleOf(client).follow({ host, port }, known, isBySentinel);
     }
     return OK;
   });
