@@ -7,6 +7,7 @@ import { messageOf } from '../../common/errors.ts';
 import { withVariables } from '../../common/input/variables.ts';
 import { serverOf } from '../../replication/raft/types.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
+import { freeBlockBytes } from '../../replication/wal/free-space.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { serverDirectory } from '../../server/config/config.ts';
 import { REDIS_VOLUME } from '../config/layout.ts';
@@ -162,11 +163,11 @@ function checkMove(from: string, to: string, method: TakeoverPlan['method']): vo
     throw refused(
       `${foreign} is a link or a mount point, which cannot be moved: stop the server, and put its contents there`,
     );
-  const { bavail, frsize } = statfsSync(nearestExisting(to));
+  const free = freeBlockBytes(statfsSync(nearestExisting(to)));
   const needed = files.reduce((sum, { bytes }) => sum + bytes, SPARE_BYTES);
-  if (method === 'copy' && bavail * frsize < needed)
+  if (method === 'copy' && free < needed)
     throw refused(
-      `the data needs ${megabytes(needed)} in ${dirname(to)}, which has ${megabytes(bavail * frsize)}: free some space, or mount a larger disk there`,
+      `the data needs ${megabytes(needed)} in ${dirname(to)}, which has ${megabytes(free)}: free some space, or mount a larger disk there`,
     );
 }
 

@@ -3,6 +3,7 @@ import { statfsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import type { RedisInfo } from '../../migration/redis/redis-info.ts';
+import { freeBlockBytes } from '../../replication/wal/free-space.ts';
 import { refused } from '../refused.ts';
 import type { Translation } from './translate.ts';
 
@@ -11,10 +12,7 @@ const MEMORY_FACTOR = 2;
 const BYTES_PER_KEY = 300;
 const BYTES_MIN = 32 * 1024 * 1024;
 
-function freeBytesIn(directory: string): number {
-  const { bavail, frsize } = statfsSync(directory);
-  return bavail * frsize;
-}
+const freeBytesIn = (directory: string): number => freeBlockBytes(statfsSync(directory));
 
 /** A load that runs out of space has kept the clients out for nothing. Without Redis's figures, the size of its snapshot has to do. */
 export function checkSpace({ directory, files }: Translation, info: RedisInfo | null): void {

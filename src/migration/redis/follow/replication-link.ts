@@ -11,6 +11,7 @@ import { ReplyError } from '../../../api/collections/commands.ts';
 import { KvraftError, messageOf } from '../../../common/errors.ts';
 import { temporaryDirectory, TemporaryDirectoryFull } from '../../../common/own-directories.ts';
 import type { Reporter } from '../../../common/reporter.ts';
+import { freeBlockBytes } from '../../../replication/wal/free-space.ts';
 import { Spool } from '../../spool.ts';
 import type { MasterCheck } from '../master-check.ts';
 import { IMPORT_CLIENT_NAME, type RedisConnection } from '../redis-connection.ts';
@@ -34,10 +35,7 @@ const INVALID_PORT = '-1';
 /** Valkey writes a snapshot for the version of the replica. For an older or unknown one, it fails at a hash field with a TTL. */
 const VALKEY_VERSION = '9.0.0';
 
-function freeTemporaryBytes(): number {
-  const { bavail, frsize } = statfsSync(temporaryDirectory());
-  return bavail * frsize;
-}
+const freeTemporaryBytes = (): number => freeBlockBytes(statfsSync(temporaryDirectory()));
 
 export class ReplicationLink implements AsyncDisposable {
   /** The RDB file, if `open` could not resume. */
