@@ -42,33 +42,30 @@ const successor = (fields: Partial<Answer> = {}) =>
 const emptied = (id: number, fields: Partial<Answer> = {}) =>
   answer(0, `empty-${id}`, { stage: 'waiting', isUnused: true, at: endpointsOf(id), ...fields });
 
-const unproven = (fields: Partial<Roster>) =>
-  fellow(0, { hasLeader: true, roster: roster(fields), timeline: { terms: [[2, 20]], lastIndex: 20 } });
+type View = Partial<Roster> & { readonly members?: number[] };
 
-const roster = (fields: Partial<Roster>): Roster => ({
-  ...{
-    isLeader: true,
-    appliedIndex: 20,
-    members: [0, 2],
-    voters: [0, 2],
-    known: [],
-    entries: [],
-    areReplicated: true,
+const view = ({ members = [0, 2], ...fields }: View) => ({
+  hasLeader: true,
+  members,
+  roster: {
+    ...{ isLeader: true, appliedIndex: 20, voters: [0, 2], known: [], entries: [], areReplicated: true },
+    ...fields,
   },
-  ...fields,
 });
 
+const unproven = (fields: View) =>
+  fellow(0, { ...view(fields), timeline: { terms: [[2, 20]], lastIndex: 20 } });
+
 /** The leader of the same cluster, which no longer has server 1. */
-const leader = (fields: Partial<Roster> = {}, history: Answer['timeline'] = timeline(20)) =>
-  fellow(0, { hasLeader: true, timeline: history, roster: roster(fields) });
+const leader = (fields: View = {}, history: Answer['timeline'] = timeline(20)) =>
+  fellow(0, { timeline: history, ...view(fields) });
 
 const JOINING = { stage: 'joining', appliedIndex: 0, at: endpointsOf(1) } as const;
 const WITH_IT = { members: [0, 1, 2], voters: [0, 1, 2] };
 const follower = (appliedIndex: number) =>
   fellow(2, {
-    hasLeader: true,
     timeline: timeline(appliedIndex),
-    roster: roster({ ...WITH_IT, isLeader: false, appliedIndex }),
+    ...view({ ...WITH_IT, isLeader: false, appliedIndex }),
   });
 
 const WAITING = { stage: 'waiting', isUnused: true } as const;
@@ -79,7 +76,7 @@ const OWN_HISTORY = { timeline: timeline(10) };
 const LED = { ...OWN_HISTORY, hasLeader: true };
 const fork = (fields: Partial<Answer>) =>
   fellow(0, { hasLeader: true, timeline: timeline(20, 3), ...fields });
-const KNOWS_IT = { roster: roster({ known: [memberId(1, 0)] }) };
+const KNOWS_IT = { roster: view({ known: [memberId(1, 0)] }).roster };
 
 type Row = [
   name: string,
@@ -165,10 +162,10 @@ const ROWS: Record<string, Row[]> = {
     ['is a cache with a silent member', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE)], 'refuse lost-majority'],
     ['is the best of a cache', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE), fellow(2)], 'found'],
     ['is not the best', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE), fellow(2, { logEnd: { term: 3, index: 9 } })], 'stay'],
-    ['is the best, but unknown to another', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE), fellow(2, { knows: [0, 2] })], 'stay'],
-    ['does not know the best', CACHE, [emptied(0, CACHE), emptied(2, CACHE), fellow(3, { knows: [0, 1, 2, 3], logEnd: { term: 3, index: 9 } })], 'found'],
-    ['hears a removed server that does not know the best', { ...CACHE, electorates: [[0]], members: [0, 1, 2, 3] }, [emptied(0, CACHE), fellow(2, { knows: [0, 1, 2], logEnd: { term: 3, index: 9 } }), fellow(3, { knows: [0, 1, 3] })], 'stay'],
-    ['is unknown to another, and hears a joining server', { ...CACHE, electorates: [[0]], members: [0, 1, 2, 3] }, [emptied(0, CACHE), fellow(2, { knows: [0, 2] }), fellow(3, { knows: [0] })], 'stay'],
+    ['is the best, but unknown to another', { ...CACHE, electorates: [[0]] }, [emptied(0, CACHE), fellow(2, { members: [0, 2] })], 'stay'],
+    ['does not know the best', CACHE, [emptied(0, CACHE), emptied(2, CACHE), fellow(3, { members: [0, 1, 2, 3], logEnd: { term: 3, index: 9 } })], 'found'],
+    ['hears a removed server that does not know the best', { ...CACHE, electorates: [[0]], members: [0, 1, 2, 3] }, [emptied(0, CACHE), fellow(2, { members: [0, 1, 2], logEnd: { term: 3, index: 9 } }), fellow(3, { members: [0, 1, 3] })], 'stay'],
+    ['is unknown to another, and hears a joining server', { ...CACHE, electorates: [[0]], members: [0, 1, 2, 3] }, [emptied(0, CACHE), fellow(2, { members: [0, 2] }), fellow(3, { members: [0] })], 'stay'],
     ['finds other data at an address', PAIR, [stranger({ expected: 0 })], 'refuse other-cluster'],
     ['is a cache, and finds another one there', { ...PAIR, ...CACHE }, [stranger({ expected: 0, ...CACHE })], 'rebuild cache, keeping'],
     ['finds one that yields to it', { ...PAIR, ...CACHE }, [stranger({ expected: 0, hasLeader: false, ...CACHE })], 'refuse other-cluster'],

@@ -184,8 +184,7 @@ function whenRemoved(own: Local, fellows: readonly Answer[], { rebuilds }: Permi
   const isReplaced =
     (own.isStale === true && hasQuorumAhead(own, led)) ||
     led.some(({ roster }) => roster.known.some((id) => isLaterIncarnation(id, own.member)));
-  if (led.some(({ roster }) => roster.members.includes(own.serverId)) && !(isReplaced && rebuilds))
-    return null;
+  if (led.some(({ members }) => members?.includes(own.serverId)) && !(isReplaced && rebuilds)) return null;
   // Its state can be from before its addition.
   if (own.appliedIndex === 0 || own.stage === 'joining') {
     const isForgotten =
@@ -243,12 +242,12 @@ function whenVolumesAreLost(
 
 /** A survivor does not wait for a member that it does not know, so such a member must leave the choice to the others. */
 function isBestSurvivor(own: Local, fellows: readonly Answer[]): boolean {
-  const all = [{ ...own, knows: own.members }, ...fellows];
-  const { knows: current = own.members } =
+  const all = [own, ...fellows];
+  const { members: current = own.members } =
     all.find((each) => all.every((other) => outranks(each, other))) ?? {};
   // No survivor waits for a server that has been removed, and one that is still joining knows too little.
-  const views = all.flatMap(({ serverId, knows }) =>
-    current.includes(serverId) && knows?.includes(serverId) ? [knows] : [],
+  const views = all.flatMap(({ serverId, members }) =>
+    current.includes(serverId) && members?.includes(serverId) ? [members] : [],
   );
   const isKnown = ({ serverId }: Standing): boolean => views.every((ids) => ids.includes(serverId));
   const candidates = fellows.filter(isKnown);

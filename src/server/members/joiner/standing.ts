@@ -29,7 +29,7 @@ export interface Standing {
   readonly timeline?: Timeline | undefined;
   readonly logEnd?: LogPosition | undefined;
   /** The members in its log. It can lack those that have joined while it was down. */
-  readonly knows?: readonly number[] | undefined;
+  readonly members?: readonly number[] | undefined;
   /** The address that it announces. */
   readonly at?: ServerEndpoints | undefined;
   /** Whether its configuration says that the data need not survive. */
@@ -44,7 +44,6 @@ export interface Standing {
 export interface Roster {
   readonly isLeader: boolean;
   readonly appliedIndex: number;
-  readonly members: readonly number[];
   readonly voters: readonly number[];
   /** All incarnations in the log, including removed ones. */
   readonly known: readonly MemberId[];
@@ -78,9 +77,9 @@ export interface Holdings extends Pick<Standing, 'isUnused'> {
   readonly lastWrite: LogPosition;
 }
 
-export interface Local
-  extends Standing, Holdings, Pick<Roster, 'isLeader' | 'appliedIndex' | 'members' | 'entries'> {
+export interface Local extends Standing, Holdings, Pick<Roster, 'isLeader' | 'appliedIndex' | 'entries'> {
   readonly member: MemberId;
+  readonly members: readonly number[];
   /** The voters, and during a joint configuration also the outgoing ones. A majority of each list is a quorum. */
   readonly electorates: readonly (readonly number[])[];
   /** The other members to which it has a connection. */
@@ -112,17 +111,15 @@ export const isInUse = (status: Pick<PeerStatus, 'clusterId' | 'closed' | 'await
 
 export function standingOf(status: PeerStatus): Standing & { readonly roster: Roster } {
   const { id, clusterId, formerClusterIds = [], leaderId, timeline, logEnd, places = [] } = status;
-  const members = [...status.voters, ...status.learners];
   return {
     stage: clusterId === '' ? 'waiting' : 'member',
     ...{ serverId: id, clusterId, replaces: formerClusterIds, continues: formerClusterIds, timeline, logEnd },
     isUnused: !isInUse(status),
-    knows: members,
+    members: [...status.voters, ...status.learners],
     hasLeader: leaderId !== null,
     roster: {
       isLeader: leaderId === id,
       appliedIndex: status.lastApplied,
-      members,
       voters: status.voters,
       known: status.members,
       entries: places,

@@ -130,10 +130,11 @@ export class LocalMember {
       invitedTo,
       keys,
       hasSoleVoter,
+      members,
     } = this.local;
     return {
       at: this.endpoints,
-      ...{ keys, hasSoleVoter, knows: this.local.members },
+      ...{ keys, hasSoleVoter, members },
       ...{ stage, serverId, clusterId, replaces, continues, isUnused, hasLeader, isCache, invitedTo },
       ...this.parts.server.history(),
     };

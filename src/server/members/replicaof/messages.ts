@@ -70,7 +70,7 @@ const isIntroduction = (value: Partial<Introduction> | null): boolean =>
   isText(value.clusterId) &&
   [value.replaces, value.continues ?? []].every((ids) => isListOf(ids, isText)) &&
   [value.isUnused, value.hasLeader, value.isCache].every(isFlag) &&
-  isListOf(value.knows ?? [], Number.isSafeInteger) &&
+  isListOf(value.members ?? [], Number.isSafeInteger) &&
   isEndpoints(value.at) &&
   isPosition(value.logEnd) &&
   (value.hasSoleVoter === undefined || isFlag(value.hasSoleVoter)) &&
