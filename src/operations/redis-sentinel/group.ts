@@ -5,7 +5,6 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { ReasonLog } from '../../base/reason-log.ts';
 import { pause } from '../../base/retry.ts';
 import type { RedisSocket } from '../../migration/redis/redis-socket.ts';
-import type { WitnessReply } from '../../replication/replica/members/witnesses.ts';
 import type { Endpoint } from '../../server/protocols/redis/cluster-view.ts';
 import { nameOf } from '../../server/protocols/redis/sentinel/addresses.ts';
 import { SentinelEvent, type Subject } from '../../server/protocols/redis/sentinel/events.ts';
@@ -25,7 +24,7 @@ import type { GroupConfig } from './config.ts';
 import { identityIn, type GroupHint } from './hints.ts';
 import { Link, type Dial } from './link.ts';
 import { Probe } from './probe.ts';
-import { tooFew, whyNoFailover } from './tolerance.ts';
+import { whyNoFailover } from './tolerance.ts';
 import type { Witness } from './witness.ts';
 
 const PROBE_EVERY_MS = 500;
@@ -66,11 +65,6 @@ function adviceFor({ kind, message }: Failure): string {
     return '; check sentinel auth-pass and auth-user';
   return message.startsWith('NOPERM') ? '; the user of sentinel auth-user needs this command' : '';
 }
-
-const refusalOf = (address: string, { kind, message }: Failure): string =>
-  kind === 'reply'
-    ? `This Sentinel cannot take part in a failover, because ${address} refuses SLAVEOF: ${message}${message.startsWith('NOPERM') ? '; the user of sentinel auth-user needs SLAVEOF and CLIENT KILL' : ''}`
-    : '';
 
 const isVacant = ({ report, isRefused }: Probe): boolean => report === null && !isRefused;
 
@@ -143,20 +137,13 @@ export class Group {
   /** Why the cluster would not survive the failure of its master, or an empty string. Real Sentinels decide that for Redis. */
   get whyNoFailover(): string {
     const members = this.#choice.members.filter(({ report }) => report.hasOthers);
-    const replies = new Map<string, WitnessReply>();
-    let refusal = '';
-    for (const { address } of members) {
-      const outcome = this.#probes.get(address)?.witnessed ?? null;
-      if (outcome !== null && 'kind' in outcome) refusal ||= refusalOf(address, outcome);
-      else if (outcome !== null) replies.set(address, outcome);
-    }
-    // Three voters need no witness, so their INFO suffices.
-    const voters = members.filter(({ report }) => report.priority !== 0).length;
-    const all = Math.max(voters, ...Array.from(replies.values(), (reply) => reply.voters));
-    if (members.length === 0) return '';
-    if (voters >= 3 && replies.size < members.length)
-      return 2 * (voters - 1) > all ? '' : tooFew(voters - 1, all);
-    return refusal || whyNoFailover(replies);
+    return whyNoFailover(
+      members.map(({ address, report }) => ({
+        address,
+        hasVote: report.priority !== 0,
+        witnessed: this.#probes.get(address)?.witnessed ?? null,
+      })),
+    );
   }
 
   get isMasterDown(): boolean {

@@ -40,7 +40,13 @@ async function untilTolerant({ world, containers }: Operator): Promise<void> {
   const { sentinels } = world;
   const isTolerant = ({ replies }: Sentinel): boolean =>
     replies.size === containers.length &&
-    whyNoFailover(new Map(Array.from(replies, ([{ name }, reply]) => [name, reply]))) === '' &&
+    whyNoFailover(
+      Array.from(replies, ([{ name }, witnessed]) => ({
+        address: name,
+        hasVote: witnessed.isAbleVoter,
+        witnessed,
+      })),
+    ) === '' &&
     [...replies.values()].every(({ witnesses }) => witnesses?.usable === sentinels.length);
   let count = 0;
   // The replies can be from before the last change.
