@@ -9,6 +9,8 @@ export type { ServerAt };
 export interface Announcing {
   /** Only for a Raft server. It is still available after the stop. */
   local(): Local;
+  /** Whether another server is the leader. Unlike `local`, this is cheap enough for every command. */
+  isFollower(): boolean;
   history(): Pick<Standing, 'timeline' | 'logEnd'>;
   /** Every address at which another server is known to be, or has been. */
   candidates(): readonly ServerAt[];

@@ -540,6 +540,11 @@ export class Server implements OpenServer {
     return this.#isSuperseded ? { ...local, doubt: 'superseded' } : local;
   }
 
+  isFollower(): boolean {
+    const { replica } = this.#open;
+    return !replica.isLeader && replica.leaderServer() !== null;
+  }
+
   history(): ReturnType<Announcing['history']> {
     const { replica } = this.#open;
     // The store is about to be closed.

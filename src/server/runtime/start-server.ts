@@ -62,6 +62,7 @@ const delegate = (
   redisHost: () => current().redisHost(),
   directLoad: () => current().directLoad(),
   local: () => current().local(),
+  isFollower: () => current().isFollower(),
   history: () => current().history(),
   candidates: () => current().candidates(),
   suggest: (addresses) => current().suggest(addresses),

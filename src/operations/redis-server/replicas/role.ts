@@ -85,9 +85,7 @@ export class ServerRole implements Role {
 
   /** Sentinels list every server but the leader as a replica, and the leadership does not return. */
   get #isDemoted(): boolean {
-    if (!this.#hasSentinels) return false;
-    const { hasLeader, isLeader } = this.#member.local;
-    return hasLeader === true && !isLeader;
+    return this.#hasSentinels && this.#member.parts.server.isFollower();
   }
 
   /** A StatefulSet starts the other voters only when the first ones look like a master and its replicas. */
@@ -172,7 +170,7 @@ export class ServerRole implements Role {
       );
     if (stage !== 'member') return this.isPrimary ? undefined : this.#restartAs(null);
     if ((!this.isPrimary || this.#isDemoted) && !isBySentinel) await this.#checkNoMaster();
-    // The operator that sends this goes on to tell the other voters where to find this one.
+    // The operator that sends this then sends this server's address to the other voters.
     const isFirstVoter = this.#isStarting && member.local.electorates.flat().includes(serverId);
     if (!isFirstVoter) await this.#change({ kind: 'transfer', server: serverId });
     // Under Sentinels, the leadership alone makes a master.
