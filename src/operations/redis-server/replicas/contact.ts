@@ -66,7 +66,9 @@ function explainReply(reply: string, { user, password }: Credentials): string {
   if (/^ERR (Unrecognized REPLCONF option|unknown command)/.test(reply))
     return 'it runs Redis or an earlier version of kvraft: change its image too';
   if (reply.startsWith('LOADING')) return 'it is loading its data';
-  return reply.replace(/^ERR /, '');
+  if (/^NOPERM .*'replconf'/.test(reply))
+    return `the user ${user || 'default'} is not allowed to run REPLCONF there: give it +replconf, or correct masteruser`;
+  return reply.replace(/^(ERR|NOPERM) /, '');
 }
 
 function explain({ kind, message }: Failure, credentials: Credentials): string {
@@ -83,15 +85,21 @@ const isAbsent = ({ kind, message }: Failure): boolean =>
     ? /^(LOADING|ERR it is restarting)/.test(message)
     : ['unreachable', 'reset', 'closed'].includes(kind);
 
+const isDenial = ({ kind, message }: Failure): boolean => kind === 'reply' && message.startsWith('NOPERM');
+
 export async function connect(target: Endpoint, credentials: Credentials): Promise<Contact> {
   const socket = socketTo(target, credentials, TIMEOUT_MS);
   const fail = (error: unknown): never => {
     socket.close();
     const failure = failureOf(error);
-    throw new KvraftError('UNREACHABLE', explain(failure, credentials), {
-      cause: error,
-      retryable: isAbsent(failure),
-    });
+    throw new KvraftError(
+      isDenial(failure) ? 'PERMISSION_DENIED' : 'UNREACHABLE',
+      explain(failure, credentials),
+      {
+        cause: error,
+        retryable: isAbsent(failure),
+      },
+    );
   };
   const exchange = async <Name extends keyof Exchanges>(ask: Name, request: Exchanges[Name][0]) => {
     const [reply] = await socket.ask([

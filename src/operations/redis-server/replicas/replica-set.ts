@@ -218,26 +218,18 @@ export class ReplicaSet implements Replication {
       if (isPrimary) this.#rotation.notePrimary(settings);
       void this.#rotation.catchUpWith({ host, port }, settings);
     };
+    // Waiting would not help, and the probes of some charts accept any reply, so a rollout would leave one copy of the data unnoticed.
+    this.#source.contacts.onDenied = (reason) => {
+      if (this.#source.member.record.stage === 'waiting')
+        this.#parts.onFatal(misconfigured(`cannot join the primary: ${reason}`));
+    };
     repeat(ROTATION_EVERY_MS, () => this.#rotation.tick().then(() => false));
     if (configure !== null) repeat(SETTINGS_EVERY_MS, () => this.#shared.apply(configure));
     repeat(TICK_MS, async () => {
-      this.#exitIfBarred();
       await this.role.tick();
       await this.#leadership.tick();
       return false;
     });
-  }
-
-  /** Waiting would not help, and the probes of some charts accept any reply, so a rollout would leave one copy of the data unnoticed. */
-  #exitIfBarred(): void {
-    const { member, contacts } = this.#source;
-    const { primary: reason } = contacts;
-    if (
-      member.record.stage === 'waiting' &&
-      typeof reason === 'string' &&
-      reason.includes(REPLICA_USERS_VARIABLE)
-    )
-      this.#parts.onFatal(misconfigured(`cannot join the primary: ${reason}`));
   }
 
   /**

@@ -30,6 +30,8 @@ interface Target extends Endpoint {
 export class Contacts {
   /** The last response at the `replicaof` address, or why there was none. */
   primary: Description | string = NO_RESPONSE;
+  /** Receives the reason whenever the server at that address says that `masteruser` is not allowed to join. */
+  onDenied: (reason: string) => void = () => undefined;
   /** Whether a server at the `replicaof` address has confirmed this server's cluster since the start. */
   isConfirmed = false;
   /** Members that are at other addresses than this server has recorded. */
@@ -146,6 +148,8 @@ export class Contacts {
       if (member.isOver) return true;
       this.#joiner.hear(keyOf(target), null);
       if (target.isPrimary) this.primary = messageOf(error);
+      if (target.isPrimary && error instanceof KvraftError && error.code === 'PERMISSION_DENIED')
+        this.onDenied(error.message);
       // The status reports a member that is down.
       const isAbsent = error instanceof KvraftError && error.retryable;
       const { stage, hasLeader } = member.local;

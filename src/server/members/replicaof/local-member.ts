@@ -36,7 +36,7 @@ export interface ReplicaConfig {
 export interface Contact extends Disposable {
   /** The address at which the other server can probably reach this one. */
   readonly localHost: string;
-  /** Rejects with a message that calls the other server "it". The error is `retryable` if that is not running. */
+  /** Rejects with a message that calls the other server "it". The error is `retryable` if that is not running, and `PERMISSION_DENIED` if `masteruser` is not allowed to join. */
   ask<Name extends keyof Exchanges>(name: Name, request: Exchanges[Name][0]): Promise<Exchanges[Name][1]>;
 }
 

@@ -27,7 +27,7 @@ export function answerContact(client: RedisClient, replication: Replication, req
       `the user ${userName} is not an administrator, and a replica can change every key and user: set masteruser to a ` +
       `user with all commands on all keys, or list ${userName} in ${REPLICA_USERS_VARIABLE} on the primary`;
     replication.noteRefusal(decodeUtf8(reason));
-    return error(`ERR ${reason}`);
+    return error(`NOPERM ${reason}`);
   }
   if (client.setup.cluster.snapshots?.isLoading === true) return error(LOADING_FILES);
   const { localAddress = '', isEncrypted = false } = principal.peer;
