@@ -7,6 +7,7 @@ import { orNull } from '../../base/or-null.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { messageOf } from '../../common/errors.ts';
 import { parseVariables } from '../../common/input/variables.ts';
+import { packageRoot } from '../../common/package-root.ts';
 import { programVersion } from '../../common/program-version.ts';
 import { refused } from '../refused.ts';
 import { outputOf } from './system.ts';
@@ -33,7 +34,7 @@ export function checkProgram(user: FileOwner | null, variables: Readonly<Record<
     whyNotFound('node', path) ?? whyNotFound('kvraft', path) ?? whyNotRunnable(user ?? NOBODY, path);
   if (fault === null) return;
   const steps = [
-    ...(whyNotFound('node', path) === null && !fault.includes('needs Node.js')
+    ...(whyNotFound('node', path) === null && hasSupportedNode(path)
       ? []
       : [`sudo install ${shellWord(process.execPath)} /usr/local/bin/node`]),
     `sudo env "PATH=$PATH" npm install -g --prefix /usr/local ./kvraft-${programVersion}.tgz`,
@@ -42,6 +43,10 @@ export function checkProgram(user: FileOwner | null, variables: Readonly<Record<
     `a unit could not run kvraft, because ${fault}. Install it for all users:\n  ${steps.join('\n  ')}`,
   );
 }
+
+const hasSupportedNode = (PATH: string): boolean =>
+  spawnSync('/usr/bin/env', ['node', join(packageRoot, 'bin', 'node-version.cjs')], { env: { PATH } })
+    .status === 0;
 
 function whyNotFound(program: string, path: string): string | null {
   const file = path
