@@ -93,7 +93,7 @@ async function awaitLoad(
   return (await poll(loaded, { delayMs: RESTARTING.delayMs })) ?? null;
 }
 
-/** Tells each other member to give up the earlier data. One that is not told keeps it, because it can have acknowledged later writes. */
+/** Asks each other member to give up the earlier data. One that is not notified keeps it, because it can have acknowledged later writes. */
 async function replaceOthers(
   port: PeerPort,
   before: Standing,
@@ -104,7 +104,7 @@ async function replaceOthers(
     at === null ? [] : { id, host: at.host, port: at.logPort },
   );
   const own = entries.find(({ id }) => id === port.id);
-  const warnUntold = (names: readonly string[]): void => {
+  const warnUnnotified = (names: readonly string[]): void => {
     if (names.length === 0) return;
     reporter.warn(
       `${names.join(' and ')} did not join. Such a server keeps the earlier data, and can serve it until it reaches this one: ` +
@@ -114,7 +114,7 @@ async function replaceOthers(
   const unaddressed = [...(before?.voters ?? []), ...(before?.learners ?? [])].filter(
     (id) => id !== port.id && (own === undefined || !entries.some((each) => each.id === id)),
   );
-  warnUntold(unaddressed.map((id) => `server ${id}`));
+  warnUnnotified(unaddressed.map((id) => `server ${id}`));
   if (own === undefined) return;
   const successor = {
     replaces: before?.clusterId ?? '',
@@ -126,14 +126,14 @@ async function replaceOthers(
   let left = entries
     .filter((each) => each !== own)
     .map((each) => new PeerPort(each.id, serverAddress({ hostname: each.host, logPort: each.port }, keys)));
-  const told = new Set<PeerPort>();
+  const notified = new Set<PeerPort>();
   const isReplaced = async (other: PeerPort): Promise<boolean> => {
     const { clusterId } = (await standingAt(other)) ?? {};
     if (
       clusterId === successor.replaces &&
       (await other.ask('settle', { successor }).catch(() => null))?.settlement
     )
-      told.add(other);
+      notified.add(other);
     return clusterId === successor.clusterId;
   };
   const haveJoined = async (): Promise<boolean> => {
@@ -143,10 +143,10 @@ async function replaceOthers(
   };
   await poll(haveJoined, RESTARTING);
   const nameOf = ({ address }: PeerPort): string => addressText(address);
-  warnUntold(left.filter((other) => !told.has(other)).map(nameOf));
-  for (const other of left.filter((each) => told.has(each)))
+  warnUnnotified(left.filter((other) => !notified.has(other)).map(nameOf));
+  for (const other of left.filter((each) => notified.has(each)))
     reporter.warn(
-      `${nameOf(other)} was told to give up the earlier data, but has not joined yet, and can still have it: run kvraft status in its container or directory`,
+      `${nameOf(other)} was asked to give up the earlier data, but has not joined yet, and can still have it: run kvraft status in its container or directory`,
     );
 }
 

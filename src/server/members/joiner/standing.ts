@@ -61,7 +61,7 @@ export interface Answer extends Standing {
   readonly expected?: number | undefined;
   /** True if that server has contacted this one. */
   readonly isCaller?: boolean;
-  /** True if an operator's command has told this server to give up its data for that one's. */
+  /** True if an operator's command has asked this server to give up its data for that one's. */
   readonly isChosen?: boolean;
   /** Present if the answer is from the peer port. */
   readonly roster?: Roster;
