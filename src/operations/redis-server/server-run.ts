@@ -12,6 +12,7 @@ import type { FailureLog } from '../../common/failure-log.ts';
 import { isTmpfs } from '../../common/memory-files.ts';
 import { supports } from '../../common/releases.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
+import { secretOfEnvironment } from '../../server/config/secret.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { SaveAtStop } from '../../server/protocols/redis/snapshots.ts';
 import type { RunningServer } from '../../server/runtime/setup.ts';
@@ -169,7 +170,7 @@ function launcherOf(
           startMs: performance.now(),
         }),
         network: await networkOf(config, credentials, logger),
-        hasFixedSecret: file !== volume.secretFile,
+        hasFixedSecret: secretOfEnvironment(process.env) !== null,
         secrets: () => ({
           secret: file === null ? text : readFileSync(file, 'utf8'),
           token: readFileSync(volume.tokenFile, 'utf8'),

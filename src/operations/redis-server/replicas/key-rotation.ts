@@ -3,7 +3,7 @@
  * log in creates new keys, the others fetch them with their own `masterauth`, and then the earlier keys are revoked.
  */
 import { assert } from '../../../base/assert.ts';
-import { AccessManager } from '../../../client/access-manager.ts';
+import type { AccessManager } from '../../../client/access-manager.ts';
 import { invalid, KvraftError, messageOf } from '../../../common/errors.ts';
 import { hashesOf, sha256Of } from '../../../common/password-hash.ts';
 import { supports } from '../../../common/releases.ts';
@@ -17,7 +17,6 @@ import type { RunningServer } from '../../../server/runtime/setup.ts';
 import type { AccessView } from '../../../state/access/access.ts';
 import { askLeader, isUnwelcome } from '../../admin/peer-port.ts';
 import { OPERATOR } from '../../config/layout.ts';
-import { withOwnerAccess } from '../../serve/owner-client.ts';
 import { keyIdOf, newestKeyId, operatorTokens, tokenAfter, type MemberKeys } from './member-keys.ts';
 import { askMembers } from './survey.ts';
 
@@ -32,6 +31,17 @@ const LOGIN_EVERY_MS = 1_000;
 
 const isRefusal = (error: unknown): boolean => error instanceof KvraftError && !error.retryable;
 
+type Responses = ReadonlyMap<number, { readonly settings?: SettingsReport | null } | null>;
+
+/** A rotation would shut out a running member that does not take part in it. */
+function checkParticipants(responses: Responses): void {
+  for (const [id, response] of responses)
+    if (response?.settings === null)
+      throw invalid(
+        `server ${id} is starting, or has been installed with a configuration of its own: complete that, and run kvraft secret rotate if it was an adoption`,
+      );
+}
+
 /** Identifies each password with which a server could join now. */
 export function passwordsToJoin(access: AccessView, replicaUsers: readonly string[]): string[] {
   return [...access.users].flatMap(([name, { password, isOff }]) =>
@@ -44,7 +54,9 @@ export function passwordsToJoin(access: AccessView, replicaUsers: readonly strin
 }
 
 export interface KeyRotationParts {
-  readonly server: RunningServer;
+  readonly server: Pick<RunningServer, 'access' | 'release'>;
+  /** Changes the users with all permissions. */
+  readonly withAccess: (change: (access: AccessManager) => Promise<unknown>) => Promise<unknown>;
   readonly member: LocalMember;
   readonly keys: MemberKeys;
   readonly replicaUsers: readonly string[];
@@ -165,9 +177,9 @@ export class KeyRotation {
     const { server, keys, isPrimary } = this.#parts;
     const { host, logPort: port } = this.#member.endpoints;
     if (!isPrimary() && !(isOverdue && this.#mayLogIn() && (await this.#logsIn({ host, port })))) return;
-    await this.#survey();
+    checkParticipants(await this.#askSettings());
     const token = tokenAfter([keys.id, newestKeyId(server.access)].sort().at(-1) ?? '');
-    await this.#changeAccess((access) => access.addToken(OPERATOR, token));
+    await this.#parts.withAccess((access) => access.addToken(OPERATOR, token));
     keys.add({ token: `${token.text}\n`, secret: '' });
     this.#member.parts.logger.info(
       {},
@@ -233,9 +245,10 @@ export class KeyRotation {
     if (electorates.every((voters) => voteResult(voters, hasKeys) === 'won')) {
       const earlier = operatorTokens(server.access).filter((each) => keyIdOf(each) < id);
       // Other members remove them at the same time.
-      return this.#changeAccess((access) =>
+      await this.#parts.withAccess((access) =>
         Promise.allSettled(earlier.map((each) => access.removeToken(each))),
       );
+      return;
     }
     const lacking = electorates.flat().filter((voter) => !hasKeys(voter));
     if (waitedMs < QUORUM_MS) {
@@ -249,25 +262,15 @@ export class KeyRotation {
     await askLeader({ kind: 'remove', server: victim }, [network.askSelf]);
   }
 
-  /** Throws while a member runs without these keys. */
-  async #survey(): Promise<Map<number, SettingsReport | null>> {
-    const responses = await askMembers<{ readonly settings?: SettingsReport | null }>(
-      this.#member,
-      'redis-settings',
-    );
-    for (const [id, response] of responses)
-      if (response?.settings === null)
-        throw invalid(
-          `server ${id} is starting, or has been installed with a configuration of its own: complete that, and run kvraft secret rotate if it was an adoption`,
-        );
-    return new Map(Array.from(responses, ([id, response]) => [id, response?.settings ?? null]));
+  #askSettings(): Promise<Responses> {
+    return askMembers(this.#member, 'redis-settings');
   }
 
-  async #changeAccess(change: (access: AccessManager) => Promise<unknown>): Promise<void> {
-    await withOwnerAccess(this.#parts.server, (access) => {
-      assert(access instanceof AccessManager, 'a client has an AccessManager');
-      return change(access);
-    });
+  /** The map has null for a member that does not respond. */
+  async #survey(): Promise<Map<number, SettingsReport | null>> {
+    const responses = await this.#askSettings();
+    checkParticipants(responses);
+    return new Map(Array.from(responses, ([id, response]) => [id, response?.settings ?? null]));
   }
 
   #waitedMs(name: string): number {

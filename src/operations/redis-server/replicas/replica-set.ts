@@ -1,7 +1,9 @@
 /** Connects the joiner and the role of one run to its Redis ports (docs/adr/0083-replicaof-joins-a-cluster.md). */
+import { assert } from '../../../base/assert.ts';
 import { withoutMapping } from '../../../base/loopback.ts';
 import { orNull } from '../../../base/or-null.ts';
 import { poll } from '../../../base/retry.ts';
+import { AccessManager } from '../../../client/access-manager.ts';
 import { invalid, misconfigured } from '../../../common/errors.ts';
 import { hashesOf } from '../../../common/password-hash.ts';
 import { supports } from '../../../common/releases.ts';
@@ -22,6 +24,7 @@ import {
   type SettleRequest,
 } from '../../../server/protocols/redis/replication.ts';
 import type { RunningServer } from '../../../server/runtime/setup.ts';
+import { withOwnerAccess } from '../../serve/owner-client.ts';
 import type { ConfiguredUsers } from '../configured-users.ts';
 import type { Translation } from '../translate.ts';
 import type { Volume } from '../volume.ts';
@@ -77,6 +80,11 @@ export class ReplicaSet implements Replication {
     this.#shared = new SharedConfig({ ...parts, member: source.member, role: this.role });
     this.#rotation = new KeyRotation({
       ...{ server, member: source.member, keys: new MemberKeys(parts.volume), replicaUsers: this.users },
+      withAccess: (change) =>
+        withOwnerAccess(server, (access) => {
+          assert(access instanceof AccessManager, 'a client has an AccessManager');
+          return change(access);
+        }),
       isPrimary: () => this.role.isPrimary && translation.replication.replicaof === '',
       hasFixedSecret: parts.hasFixedSecret === true,
     });

@@ -1,0 +1,86 @@
+/** The steps of a rotation that real servers pass too quickly. `replica-passwords.slow.test.ts` has the whole rotation. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { KvraftError } from '../../../common/errors.ts';
+import { RELEASE, releaseOf } from '../../../common/releases.ts';
+import { OPERATOR } from '../../config/layout.ts';
+import { KeyRotation, type KeyRotationParts } from './key-rotation.ts';
+
+const [FIRST, SECOND] = ['r000001a', 'r000002b'];
+const BEGINS = 'it adds a token';
+
+interface Scene {
+  /** The keys that this server has, and the newest ones in its state. */
+  readonly keyId: string;
+  readonly newest: string;
+  /** The settings of servers 1 and up. */
+  readonly others: readonly (object | null)[];
+  readonly isRevoked?: boolean;
+  readonly isRefused?: boolean;
+  readonly release?: number;
+}
+
+/** Runs one tick of a primary. Returns the servers that it has asked for keys, and the failures that it has logged. */
+async function tick({ keyId, newest, others, isRevoked, isRefused, release = RELEASE }: Scene) {
+  const asked: number[] = [];
+  const failures: string[] = [];
+  const connect = async ({ port }: { port: number }) => {
+    asked.push(port);
+    if (isRefused) throw new KvraftError('UNREACHABLE', 'it rejects masterauth', { retryable: false });
+    return { ask: async () => ({ clusterId: 'own' }), [Symbol.dispose]() {} };
+  };
+  const askPeer = async ({ port }: { port: number }) => ({ settings: others[port - 1] });
+  const entries = others.map((_, at) => ({ id: at + 1, at: { host: 'localhost', logPort: at + 1 } }));
+  const rotation = new KeyRotation({
+    server: {
+      release,
+      access: {
+        ...{ isOn: true, version: 1, permissionsOf: () => null },
+        users: new Map([[OPERATOR, { isOff: true, tokens: { [newest]: {} } }]]),
+      },
+    },
+    member: {
+      record: { stage: 'member', keyPasswords: { keyId, passwords: isRevoked ? ['removed'] : [] } },
+      local: { serverId: 0, clusterId: 'own', hasLeader: true, entries },
+      endpoints: { host: 'localhost', logPort: 0 },
+      remember() {},
+      parts: {
+        clock: { monotonicMs: () => 0 },
+        network: { connect, askPeer },
+        logger: { failed: (_task: string, message: string) => failures.push(message), succeeded() {} },
+      },
+    },
+    keys: { id: keyId, add() {} },
+    withAccess: () => Promise.reject(new Error(BEGINS)),
+    ...{ replicaUsers: [], isPrimary: () => true, hasFixedSecret: false },
+  } as unknown as KeyRotationParts);
+  await rotation.tick();
+  return { asked, failure: failures.join(), report: rotation.report };
+}
+
+const holder = (fields: object = {}, isAhead = false) => ({ keys: { id: SECOND, isAhead }, ...fields });
+const BEHIND = { keyId: FIRST, newest: SECOND };
+const REVOKED = { keyId: FIRST, newest: FIRST, isRevoked: true };
+
+test('a member whose users can still have the removed password says so, and is not asked for its keys', async () => {
+  assert.equal((await tick({ keyId: SECOND, newest: FIRST, others: [] })).report.isAhead, true);
+  assert.equal((await tick({ keyId: SECOND, newest: SECOND, others: [] })).report.isAhead, false);
+  assert.deepEqual((await tick({ ...BEHIND, others: [holder({}, true), holder()] })).asked, [2]);
+});
+
+test('a primary that a replica refuses begins another rotation, but not one that another primary refuses', async () => {
+  assert.equal((await tick({ ...BEHIND, isRefused: true, others: [holder()] })).failure, BEGINS);
+  const { failure, report } = await tick({
+    ...BEHIND,
+    isRefused: true,
+    others: [holder({ isPrimary: true })],
+  });
+  assert.deepEqual([failure, report.isRefused], ['it rejects masterauth', true]);
+});
+
+test('a rotation that cannot begin reports why', async () => {
+  assert.equal((await tick({ ...REVOKED, others: [{}] })).failure, BEGINS);
+  assert.match((await tick({ ...REVOKED, others: [{}, null] })).failure, /^server 2 is starting/);
+  const release = releaseOf('rotatedKeys') - 1;
+  assert.match((await tick({ ...REVOKED, others: [{}], release })).failure, /upgrade --finish/);
+});
