@@ -2,7 +2,7 @@
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { WitnessReply, WitnessReport } from '../../replication/replica/members/witnesses.ts';
 import type { ServerAt } from '../peers/directory.ts';
-import type { Local, Standing } from './joiner/standing.ts';
+import type { History, Local } from './joiner/standing.ts';
 
 export type { ServerAt };
 
@@ -11,7 +11,7 @@ export interface Announcing {
   local(): Local;
   /** Whether another server is the leader. Unlike `local`, this is cheap enough for every command. */
   isFollower(): boolean;
-  history(): Pick<Standing, 'timeline' | 'logEnd'>;
+  history(): History;
   /** Every address at which another server is known to be, or has been. */
   candidates(): readonly ServerAt[];
   /** From now on, the other servers connect to these endpoints, which are those of a Redis port. */

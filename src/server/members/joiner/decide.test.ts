@@ -72,6 +72,8 @@ const WAITING = { stage: 'waiting', isUnused: true } as const;
 const ALONE = { stage: 'alone', hasLeader: true, members: [1], electorates: [[1]] } as const;
 const CACHE = { isCache: true };
 const PAIR = { members: [0, 1], electorates: [[0, 1]] };
+const NEWER = { logEnd: { term: 3, index: 9 } };
+const GROWN = { ...NEWER, members: [0, 1, 2, 3], electorates: [[0, 2, 3]] };
 const OWN_HISTORY = { timeline: timeline(10) };
 const LED = { ...OWN_HISTORY, hasLeader: true };
 const fork = (fields: Partial<Answer>) =>
@@ -155,6 +157,10 @@ const ROWS: Record<string, Row[]> = {
     ['has lost one of three voters', {}, [emptied(0)], 'stay'],
     ['has lost two', {}, [emptied(0), emptied(2)], 'refuse lost-majority'],
     ['has lost one of two voters', PAIR, [emptied(0)], 'found'],
+    ['is the older copy of one of two voters', PAIR, [emptied(0), fellow(2, { ...NEWER, members: [0, 1, 2], electorates: [[0, 1]] })], 'refuse lost-majority'],
+    ['is one of two voters, and hears a server that they have removed', PAIR, [emptied(0), fellow(2, { members: [0, 1] })], 'found'],
+    ['has missed the growth of its cache, whose majority survives', { ...PAIR, ...CACHE, electorates: [[0]] }, [emptied(0, CACHE), fellow(2, GROWN), fellow(3, GROWN)], 'stay'],
+    ['has missed the growth of its cache, whose majority is lost', { ...PAIR, ...CACHE, electorates: [[0]] }, [emptied(0, CACHE), fellow(2, GROWN)], 'found'],
     ['is a spare', { ...PAIR, electorates: [[0]] }, [emptied(0)], 'refuse lost-majority'],
     ['has lost the outgoing voters', { electorates: [[0, 1, 2], [0]] }, [emptied(0)], 'refuse lost-majority'],
     ['is a cache', CACHE, [emptied(0, CACHE), emptied(2, CACHE)], 'found'],

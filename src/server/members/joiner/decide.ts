@@ -69,8 +69,8 @@ const rebuild = (reason: Rebuild['reason'], successor?: Answer): Decision => ({
 
 export const isEmpty = ({ isUnused, hasPendingEntries }: Local): boolean => isUnused && !hasPendingEntries;
 
-const hasQuorumWithout = ({ electorates }: Local, isMissing: (id: number) => boolean): boolean =>
-  electorates.every((voters) => voteResult(voters, (id) => !isMissing(id)) === 'won');
+const hasQuorumWithout = ({ electorates }: Standing, isMissing: (id: number) => boolean): boolean =>
+  electorates?.every((voters) => voteResult(voters, (id) => !isMissing(id)) === 'won') === true;
 
 export function decide(own: Local, answers: readonly Answer[], permissions: Permissions): Decision {
   const current = answers.filter(({ clusterId }) => !answers.some((each) => replaces(each, clusterId)));
@@ -221,8 +221,12 @@ function whenVolumesAreLost(
   { recovers }: Permissions,
 ): Decision | null {
   if (recovers !== true || [own, ...fellows].some(({ hasLeader }) => hasLeader)) return null;
-  const others = own.members.filter((id) => id !== own.serverId);
-  const missing = others.filter((id) => !fellows.some(({ serverId }) => serverId === id));
+  const survivors = [own, ...fellows];
+  const isMissing = (id: number): boolean => !survivors.some(({ serverId }) => serverId === id);
+  const newest = survivors.find((each) => survivors.every((other) => outranks(each, other))) ?? own;
+  // This server can have missed a change of the voters.
+  if (hasQuorumWithout(newest, isMissing)) return null;
+  const missing = own.members.filter(isMissing);
   const occupants = new Map(missing.map((id) => [id, occupantOf(id, own, answers)]));
   if (hasQuorumWithout(own, (id) => occupants.get(id) !== undefined)) return null;
   const found = [...occupants.values()].filter((each) => each !== undefined);
@@ -232,21 +236,20 @@ function whenVolumesAreLost(
   const yields = isCache && (rival?.hasLeader === true || own.clusterId < (rival?.clusterId ?? ''));
   if (rival !== undefined) return yields ? rebuild('cache', rival) : refuse('other-cluster', rival);
   // Each of two voters has every acknowledged write, and no third server can have got a vote without both. But witnesses can have
-  // let the lost one continue alone, so only their grant is a proof then.
-  const isPair = others.length === 1 && own.electorates.every((voters) => voters.length === 2);
-  const hasAllWrites = isPair && own.hasWitnesses !== true;
+  // let the lost one continue alone, so only their grant is a proof then. A newer log shows that this one is an older copy.
+  const isPair = own.members.length === 2 && own.electorates.every((voters) => voters.length === 2);
+  const hasAllWrites =
+    isPair && own.hasWitnesses !== true && fellows.every((each) => compareLogs(own, each) >= 0);
   const isHarmless = isCache || hasAllWrites || (isEmpty(own) && fellows.length === 0);
   if (found.length < missing.length || !isHarmless) return refuse('lost-majority');
-  return isBestSurvivor(own, fellows) ? { step: 'found' } : null;
+  return isBestSurvivor(own, fellows, newest) ? { step: 'found' } : null;
 }
 
 /** A survivor does not wait for a member that it does not know, so such a member must leave the choice to the others. */
-function isBestSurvivor(own: Local, fellows: readonly Answer[]): boolean {
-  const all = [own, ...fellows];
-  const { members: current = own.members } =
-    all.find((each) => all.every((other) => outranks(each, other))) ?? {};
+function isBestSurvivor(own: Local, fellows: readonly Answer[], newest: Standing): boolean {
+  const { members: current = own.members } = newest;
   // No survivor waits for a server that has been removed, and one that is still joining knows too little.
-  const views = all.flatMap(({ serverId, members }) =>
+  const views = [own, ...fellows].flatMap(({ serverId, members }) =>
     current.includes(serverId) && members?.includes(serverId) ? [members] : [],
   );
   const isKnown = ({ serverId }: Standing): boolean => views.every((ids) => ids.includes(serverId));
@@ -264,11 +267,12 @@ function occupantOf(id: number, own: Local, answers: readonly Answer[]): Answer 
   return answers.find((each) => each.clusterId !== own.clusterId && isThere(each));
 }
 
-/** Orders the survivors by their logs, as an election does. */
-function outranks({ logEnd: own, serverId }: Standing, { logEnd, serverId: otherId }: Standing): boolean {
-  if (own === undefined || logEnd === undefined) return false;
-  return (own.term - logEnd.term || own.index - logEnd.index || otherId - serverId) >= 0;
-}
+/** Orders logs as an election does. A log that is not reported can be the newer one. */
+const compareLogs = ({ logEnd: own }: Standing, { logEnd: other }: Standing): number =>
+  own === undefined || other === undefined ? -1 : own.term - other.term || own.index - other.index;
+
+const outranks = (own: Standing, other: Standing): boolean =>
+  (compareLogs(own, other) || other.serverId - own.serverId) >= 0;
 
 /** A cluster with a quorum keeps serving, even if another server claims its addresses. */
 function besideOthers(

@@ -1,13 +1,13 @@
 /** What the joiner sees of its own server. Everything here is in memory, so it is cheap, and outlasts a stop. */
 import type { Transport } from '../../../replication/net/transport.ts';
 import { soleVoter } from '../../../replication/raft/confchange/apply.ts';
-import { generationOf, NO_MEMBER, serverOf } from '../../../replication/raft/types.ts';
+import { generationOf, NO_MEMBER, serverOf, type ConfState } from '../../../replication/raft/types.ts';
 import type { Identity } from '../../../replication/replica/members/identity.ts';
 import { membersOf } from '../../../replication/replica/members/membership.ts';
 import type { Verdicts } from '../../../replication/replica/integrity/verdicts.ts';
 import type { AddressBook } from '../../../replication/replica/members/address-book.ts';
 import type { RaftReplica } from '../../../replication/replica/open/open-replica.ts';
-import type { Local, Standing } from './standing.ts';
+import type { History, Local } from './standing.ts';
 
 export interface LocalParts {
   readonly replica: RaftReplica<unknown>;
@@ -28,6 +28,9 @@ export interface Writes {
 
 /** For a state machine in which any entry can be a write. */
 const ANY_WRITES: Writes = { writeCount: Infinity, changedIndex: Infinity };
+
+const electoratesOf = ({ voters, votersOutgoing }: ConfState): number[][] =>
+  [voters, votersOutgoing].flatMap((each) => (each.length > 0 ? [each.map(serverOf)] : []));
 
 export function localOf(
   parts: LocalParts,
@@ -55,9 +58,7 @@ export function localOf(
     isLeader: replica.isLeader,
     hasWitnesses: replica.engine.takeover.hasWitnesses,
     lastWrite: changedTerm == null ? logEnd : { term: changedTerm, index: changedIndex },
-    electorates: [conf.voters, conf.votersOutgoing].flatMap((each) =>
-      each.length > 0 ? [each.map(serverOf)] : [],
-    ),
+    electorates: electoratesOf(conf),
     entries: Array.from(addressBook.entries, ([id, entry]) => ({ id, ...entry })),
     connected: members.filter((id) => transport.connected(id)),
     silent: node.progress().flatMap(({ member, recentActive }) => (recentActive ? [] : serverOf(member))),
@@ -67,8 +68,13 @@ export function localOf(
 }
 
 /** The history by which other servers can determine whether this one has their writes. A quarantined state proves nothing. */
-export function historyOf({ engine, damage }: RaftReplica<unknown>): Pick<Standing, 'timeline' | 'logEnd'> {
+export function historyOf({ engine, damage }: RaftReplica<unknown>): History {
   const { lastTerm: term, lastIndex: index } = engine.node;
+  const electorates = electoratesOf(engine.node.confState());
   // The peer protocol would turn undefined into null.
-  return { ...(!damage.isQuarantined && { timeline: engine.timeline }), logEnd: { term, index } };
+  return {
+    ...(!damage.isQuarantined && { timeline: engine.timeline }),
+    logEnd: { term, index },
+    electorates,
+  };
 }

@@ -30,6 +30,8 @@ export interface Standing {
   readonly logEnd?: LogPosition | undefined;
   /** The members in its log. It can lack those that have joined while it was down. */
   readonly members?: readonly number[] | undefined;
+  /** The voters, and during a joint configuration also the outgoing ones. A majority of each list is a quorum. */
+  readonly electorates?: readonly (readonly number[])[] | undefined;
   /** The address that it announces. */
   readonly at?: ServerEndpoints | undefined;
   /** Whether its configuration says that the data need not survive. */
@@ -39,6 +41,9 @@ export interface Standing {
   /** While it is waiting: the cluster that it is trying to join. */
   readonly invitedTo?: string | undefined;
 }
+
+/** What a server's log says. */
+export type History = Pick<Standing, 'timeline' | 'logEnd' | 'electorates'>;
 
 /** A server's view of its cluster's members. */
 export interface Roster {
@@ -80,7 +85,6 @@ export interface Holdings extends Pick<Standing, 'isUnused'> {
 export interface Local extends Standing, Holdings, Pick<Roster, 'isLeader' | 'appliedIndex' | 'entries'> {
   readonly member: MemberId;
   readonly members: readonly number[];
-  /** The voters, and during a joint configuration also the outgoing ones. A majority of each list is a quorum. */
   readonly electorates: readonly (readonly number[])[];
   /** The other members to which it has a connection. */
   readonly connected: readonly number[];
@@ -102,19 +106,28 @@ export const STANDING_FIELDS = [
 ];
 
 /** The response to the peer request `standing`. Other kinds of members, and servers of release 6, respond with their status. */
-export type PeerStatus = Pick<ServerStatus, (typeof STANDING_FIELDS)[number]> &
-  Pick<Standing, 'timeline' | 'logEnd'>;
+export type PeerStatus = Pick<ServerStatus, (typeof STANDING_FIELDS)[number]> & History;
 
 /** Whether a server's cluster has been opened to applications. */
 export const isInUse = (status: Pick<PeerStatus, 'clusterId' | 'closed' | 'awaitsRestore'>): boolean =>
   status.clusterId !== '' && (status.closed ?? '') === '' && status.awaitsRestore !== true;
 
 export function standingOf(status: PeerStatus): Standing & { readonly roster: Roster } {
-  const { id, clusterId, formerClusterIds = [], leaderId, timeline, logEnd, places = [] } = status;
+  const {
+    id,
+    clusterId,
+    formerClusterIds = [],
+    leaderId,
+    timeline,
+    logEnd,
+    electorates,
+    places = [],
+  } = status;
   return {
     stage: clusterId === '' ? 'waiting' : 'member',
     ...{ serverId: id, clusterId, replaces: formerClusterIds, continues: formerClusterIds, timeline, logEnd },
     isUnused: !isInUse(status),
+    electorates,
     members: [...status.voters, ...status.learners],
     hasLeader: leaderId !== null,
     roster: {

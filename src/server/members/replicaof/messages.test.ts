@@ -13,6 +13,7 @@ const invitation = {
 const from = {
   ...{ stage: 'member', serverId: 1, clusterId: 'c', replaces: ['b'], invitedTo: 'd' },
   ...{ isUnused: false, hasLeader: true, isCache: false, at: endpoints },
+  ...{ members: [0, 1], electorates: [[0]] },
   logEnd: { term: 2, index: 3 },
   timeline: { terms: [[2, 1]], lastIndex: 3 },
 };

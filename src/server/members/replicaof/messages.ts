@@ -55,6 +55,8 @@ const isFlag = (value: unknown): boolean => typeof value === 'boolean';
 const isListOf = <Item>(value: readonly Item[] | undefined, isItem: (item: Item) => boolean): boolean =>
   Array.isArray(value) && value.every(isItem);
 
+const isIdList = (value: readonly number[]): boolean => isListOf(value, Number.isSafeInteger);
+
 const isPosition = (value: LogPosition | undefined): boolean =>
   [value?.term, value?.index].every(Number.isSafeInteger);
 
@@ -70,7 +72,8 @@ const isIntroduction = (value: Partial<Introduction> | null): boolean =>
   isText(value.clusterId) &&
   [value.replaces, value.continues ?? []].every((ids) => isListOf(ids, isText)) &&
   [value.isUnused, value.hasLeader, value.isCache].every(isFlag) &&
-  isListOf(value.members ?? [], Number.isSafeInteger) &&
+  (value.members === undefined || isIdList(value.members)) &&
+  (value.electorates === undefined || isListOf(value.electorates, isIdList)) &&
   isEndpoints(value.at) &&
   isPosition(value.logEnd) &&
   (value.hasSoleVoter === undefined || isFlag(value.hasSoleVoter)) &&
