@@ -36,7 +36,12 @@ const CLAIM_AFTER_MS = {
 } as const;
 
 /** The witnesses in contact must differ from the recorded ones for this long. Without any, the cluster gives up its failover. */
-const RECORD_AFTER_MS = { some: 1_000, none: 7_000 } as const;
+const RECORD_AFTER_MS = {
+  some: 1_000,
+  /** By then, the witnesses that new ones replace count as silent. */
+  more: DOWN_AFTER_MS + 250,
+  none: 7_000,
+} as const;
 
 const SCAN_BYTES_MAX = 2 ** 20;
 
@@ -218,7 +223,8 @@ export class Takeover {
     const wanted = (keepsSilent ? withSilent(current.ids, heard) : heard).sort();
     if (wanted.join() === current.ids.join()) this.#change = null;
     else if (this.#change?.ids !== wanted.join()) this.#change = { ids: wanted.join(), sinceMs: nowMs };
-    const delayMs = RECORD_AFTER_MS[isUseful && wanted.length === 0 ? 'none' : 'some'];
+    const isGrowth = current.ids.length > 0 && wanted.length > current.ids.length;
+    const delayMs = RECORD_AFTER_MS[isUseful && wanted.length === 0 ? 'none' : isGrowth ? 'more' : 'some'];
     const ids = nowMs - (this.#change?.sinceMs ?? nowMs) >= delayMs ? wanted : current.ids;
     this.#witnessing = current.ids.length === 0 ? 'none' : ids.length === 0 ? 'gone' : 'present';
     // The second vote goes before the witnesses do, because the next leader would not know that it was theirs.

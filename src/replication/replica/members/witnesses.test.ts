@@ -70,3 +70,14 @@ test('a silent witness stays recorded until a new one takes its place', () => {
   assert.deepEqual(withSilent(['a', 'b', 'c'], ['a', 'd']), ['a', 'd', 'b']);
   assert.deepEqual(withSilent(['a', 'b'], ['c', 'd', 'e']), ['c', 'd', 'e']);
 });
+
+test('witnesses that have overlapped with their replacements leave those a majority', () => {
+  for (let count = 1; count <= 5; count++) {
+    const [old, heard] = ['abcde', 'vwxyz'].map((ids) => ids.slice(0, count).split('')) as [
+      string[],
+      string[],
+    ];
+    const ids = withSilent([...old, ...heard], heard).join('');
+    assert.ok(isGranted([set(1, ids)], 1, grants(heard.join(''), { epoch: 1, member: 1 })), ids);
+  }
+});

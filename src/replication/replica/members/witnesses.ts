@@ -97,10 +97,14 @@ export function countOf(set: WitnessSet, member: MemberId, grants: Grants): Witn
   return { recorded: set.ids.length, usable: set.ids.filter(isUsable).length, needed: neededBy(set, member) };
 }
 
-/** The witnesses in contact, and as many silent ones as no new one replaces: those can return, or reach only the other voter. */
+/**
+ * The witnesses in contact, and as many silent ones as no new one replaces: those can return, or reach only the other voter.
+ * An even number needs as large a majority as the next odd one, so it loses one. That also ends the overlap of old and new pods.
+ */
 export function withSilent(recorded: readonly string[], heard: readonly string[]): string[] {
   const silent = recorded.filter((id) => !heard.includes(id));
-  return [...heard, ...silent.slice(0, Math.max(0, recorded.length - heard.length))];
+  const oddSize = recorded.length - Number(recorded.length % 2 === 0);
+  return [...heard, ...silent.slice(0, Math.max(0, oddSize - heard.length))];
 }
 
 /** The record that a leader appends to have the witnesses `ids`, or null if `current` will do. A granted epoch serves only one member. */

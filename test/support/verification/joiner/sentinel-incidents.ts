@@ -25,10 +25,16 @@ function separate({ world, containers }: Operator, container = world.pick(contai
   world.log(container, `== partition, and the Sentinels reach ${reached}`);
 }
 
+function recreate(sentinel: Sentinel): void {
+  sentinel.kill();
+  sentinel.saved = null;
+  sentinel.start();
+}
+
 const SENTINEL_FAULTS: readonly Step[] = [
   onSomeSentinels('kill a Sentinel', (each) => each.kill()),
   onSomeSentinels('restart a Sentinel', (each) => (each.kill(), each.start())),
-  onSomeSentinels('recreate a Sentinel', (each) => (each.kill(), (each.saved = null), each.start())),
+  onSomeSentinels('recreate a Sentinel', recreate),
   onSomeSentinels("fill a Sentinel's disk", (each) => (each.isDiskFull = true)),
   ({ world }) => {
     for (const sentinel of world.sentinels) sentinel.sides = world.pick([[0], [1], [0, 1]]);
@@ -81,6 +87,18 @@ async function failOver(operator: Operator): Promise<void> {
 
 export const SENTINEL_INCIDENTS = {
   failover: { name: 'a failure of one of two servers', isRoutine: true, canHappen: isPair, run: failOver },
+  recreation: {
+    name: 'a quick recreation of all Sentinels, and a failure after it',
+    isRoutine: true,
+    canHappen: isPair,
+    async run(operator) {
+      await untilTolerant(operator);
+      for (const sentinel of operator.world.sentinels) recreate(sentinel);
+      // The earlier ones count as running for three seconds.
+      await operator.world.pass(3_000);
+      await failOver(operator);
+    },
+  },
   split: {
     name: 'a partition that divides the Sentinels, and a failure after it',
     isRoutine: true,
