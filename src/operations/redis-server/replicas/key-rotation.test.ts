@@ -18,10 +18,12 @@ interface Scene {
   readonly isRevoked?: boolean;
   readonly isRefused?: boolean;
   readonly release?: number;
+  readonly isLeader?: boolean;
 }
 
 /** Runs one tick of a primary. Returns the servers that it has asked for keys, and the failures that it has logged. */
-async function tick({ keyId, newest, others, isRevoked, isRefused, release = RELEASE }: Scene) {
+async function tick({ keyId, newest, others, isRevoked, isRefused, isLeader, release = RELEASE }: Scene) {
+  const record = { stage: 'member', keyPasswords: { keyId, passwords: isRevoked ? ['removed'] : [] } };
   const asked: number[] = [];
   const failures: string[] = [];
   const connect = async ({ port }: { port: number }) => {
@@ -40,10 +42,10 @@ async function tick({ keyId, newest, others, isRevoked, isRefused, release = REL
       },
     },
     member: {
-      record: { stage: 'member', keyPasswords: { keyId, passwords: isRevoked ? ['removed'] : [] } },
-      local: { serverId: 0, clusterId: 'own', hasLeader: true, entries },
+      record,
+      local: { serverId: 0, clusterId: 'own', hasLeader: true, isLeader, entries },
       endpoints: { host: 'localhost', logPort: 0 },
-      remember() {},
+      remember: (fields: object) => Object.assign(record, fields),
       parts: {
         clock: { monotonicMs: () => 0 },
         network: { connect, askPeer },
@@ -55,7 +57,7 @@ async function tick({ keyId, newest, others, isRevoked, isRefused, release = REL
     ...{ replicaUsers: [], isPrimary: () => true, hasFixedSecret: false },
   } as unknown as KeyRotationParts);
   await rotation.tick();
-  return { asked, failure: failures.join(), report: rotation.report };
+  return { asked, failure: failures.join(), report: rotation.report, record };
 }
 
 const holder = (fields: object = {}, isAhead = false) => ({ keys: { id: SECOND, isAhead }, ...fields });
@@ -76,6 +78,20 @@ test('a primary that a replica refuses begins another rotation, but not one that
     others: [holder({ isPrimary: true })],
   });
   assert.deepEqual([failure, report.isRefused], ['it rejects masterauth', true]);
+});
+
+test('a leader whose state will never have its keys replaces them', async () => {
+  const ahead = { keyId: SECOND, newest: FIRST, others: [{}] };
+  assert.equal((await tick(ahead)).failure, '');
+  assert.equal((await tick({ ...ahead, isLeader: true })).failure, BEGINS);
+});
+
+test('a member learns of the fixed secret of a primary that is not at its replicaof address', async () => {
+  const { record } = await tick({
+    ...BEHIND,
+    others: [{ isPrimary: true, keys: { id: SECOND, isFixed: true } }],
+  });
+  assert.partialDeepStrictEqual(record, { hasFixedSecret: true });
 });
 
 test('a rotation that cannot begin reports why', async () => {

@@ -111,7 +111,8 @@ export class KeyRotation {
       }
       if (newest > keys.id) await this.#fetch(newest);
       else if (isRevoked) await this.#begin(this.#waitedMs(`begin ${newest}`) >= PRIMARY_MS);
-      else if (newest === '' || newest < keys.id) this.#checkedVersion = access.version;
+      else if (newest < keys.id) await this.#replaceLostKeys();
+      else if (newest === '') this.#checkedVersion = access.version;
       else if (operatorTokens(access).length > 1) await this.#finish();
       else {
         this.#dropEarlier();
@@ -121,6 +122,12 @@ export class KeyRotation {
     } catch (error) {
       if (!this.#member.isOver) logger.failed('key-rotation', messageOf(error));
     }
+  }
+
+  /** A follower catches up. But a recovery or a restore can have left a leader without the state in which its keys were created. */
+  async #replaceLostKeys(): Promise<void> {
+    const { isLeader, hasPendingEntries } = this.#member.local;
+    if (isLeader && !hasPendingEntries) await this.#begin(true);
   }
 
   #dropEarlier(): void {
@@ -144,7 +151,7 @@ export class KeyRotation {
   /** A primary has no `replicaof` at which it would learn of a rotation. It sends its password only to a member's address, and only if kvraft is there. */
   async #search(): Promise<void> {
     const { clock, network, server, logger } = this.#member.parts;
-    if (!this.#parts.isPrimary() || clock.monotonicMs() - this.#ledMs < FETCH_MS) return;
+    if (this.#member.primary !== null || clock.monotonicMs() - this.#ledMs < FETCH_MS) return;
     this.#ledMs = clock.monotonicMs();
     const tryAt = async (target: Endpoint): Promise<void> => {
       const hasOtherSecret = await network
@@ -177,14 +184,11 @@ export class KeyRotation {
     const { server, keys, isPrimary } = this.#parts;
     const { host, logPort: port } = this.#member.endpoints;
     if (!isPrimary() && !(isOverdue && this.#mayLogIn() && (await this.#logsIn({ host, port })))) return;
-    checkParticipants(await this.#askSettings());
+    this.#hear(await this.#askSettings());
     const token = tokenAfter([keys.id, newestKeyId(server.access)].sort().at(-1) ?? '');
     await this.#parts.withAccess((access) => access.addToken(OPERATOR, token));
     keys.add({ token: `${token.text}\n`, secret: '' });
-    this.#member.parts.logger.info(
-      {},
-      'a password has been removed: replacing the cluster secret and the token',
-    );
+    this.#member.parts.logger.info({}, 'replacing the cluster secret and the token');
   }
 
   /** A login on its own port shows whether the cluster still accepts its `masterauth`. */
@@ -262,6 +266,12 @@ export class KeyRotation {
     await askLeader({ kind: 'remove', server: victim }, [network.askSelf]);
   }
 
+  /** A replica of a replica learns only here that its primary has a fixed secret. */
+  #hear(responses: Responses): void {
+    checkParticipants(responses);
+    for (const response of responses.values()) if (response?.settings) this.notePrimary(response.settings);
+  }
+
   #askSettings(): Promise<Responses> {
     return askMembers(this.#member, 'redis-settings');
   }
@@ -269,7 +279,7 @@ export class KeyRotation {
   /** The map has null for a member that does not respond. */
   async #survey(): Promise<Map<number, SettingsReport | null>> {
     const responses = await this.#askSettings();
-    checkParticipants(responses);
+    this.#hear(responses);
     return new Map(Array.from(responses, ([id, response]) => [id, response?.settings ?? null]));
   }
 
