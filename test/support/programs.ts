@@ -11,6 +11,7 @@ export const programNames = [
   ...['patroni', 'patronictl', 'postgres', 'initdb', 'pg_ctl', 'psql'],
   ...['chromium', 'nginx', 'redis-server', 'valkey-server', 'kvrocks'],
   ...['redis-server-6', 'redis-server-8', 'redis.conf', 'valkey.conf', 'celery'],
+  ...['go', 'go-redis'],
   ...['buildah', 'runc', 'docker-compose', 'debian-bookworm.tar'],
   ...['qemu-aarch64-static', 'node-arm64'],
   ...['weed', 'age', 'age-keygen'],
