@@ -70,7 +70,9 @@ test('min-replicas-to-write gives a single replica a vote, and asks for an odd n
     ['V V V S', '', 2],
     ['V V V S S S S', 'add-voter 3, add-voter 4', 2],
     ['V V V V V', '', 0],
-    ['V V', '', 0],
+    ['V V', '', 1],
+    ['V V', 'add-learner 1', 0],
+    ['V V:lagging', '', 0],
   ));
 
 test('a voter that is down or must not vote trades roles with a spare that has caught up', () =>
@@ -102,7 +104,7 @@ test('witnesses give a single replica a vote, until one of the two stops or the 
     ['V V:copy', 'present', 'add-learner 1'],
     ['V:copy V', 'present', 'hand-over 1'],
     ['V:copy V:copy', 'present', ''],
-    ['V V:copy', 'none', ''],
+    ['V V:copy', 'none', '', 1],
     ['V S', 'gone', ''],
     ['V V', 'gone', 'add-learner 1'],
     ['V V', 'gone', '', 1],

@@ -109,7 +109,7 @@ function promotion(
   return { kind: 'change', steps: promoted.map((spare) => step('add-voter', spare)) };
 }
 
-/** One of two voters gives up the vote that it has because of the witnesses: when it stops, or when they are gone. */
+/** One of two voters gives up its vote if nothing asks for two, or with witnesses when it stops. */
 function demotion(
   voters: readonly ObservedMember[],
   leader: MemberId,
@@ -118,11 +118,12 @@ function demotion(
 ): VoteDecision | null {
   const own = voters.find(({ member }) => member === leader);
   const other = voters.find(({ member }) => member !== leader);
-  if (witnessing === 'none' || voters.length !== 2 || own === undefined || other?.isReady !== true)
-    return null;
+  const isSurplus = voterCount(2, replicasMin, witnessing === 'present') === 1;
+  if (witnessing === 'none' && !isSurplus) return null;
+  if (voters.length !== 2 || own === undefined || other?.isReady !== true) return null;
   if (!own.isManaged || !other.isManaged) return null;
   if (!own.isEligible && other.isEligible) return { kind: 'hand-over', successors: [other.member] };
-  const isLeaving = (own.isEligible && !other.isEligible) || (witnessing === 'gone' && replicasMin === 0);
+  const isLeaving = (own.isEligible && !other.isEligible) || isSurplus;
   return isLeaving ? { kind: 'change', steps: [step('add-learner', other)] } : null;
 }
 
