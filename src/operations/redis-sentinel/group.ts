@@ -137,13 +137,14 @@ export class Group {
   /** Why the cluster would not survive the failure of its master, or an empty string. Real Sentinels decide that for Redis. */
   get whyNoFailover(): string {
     const members = this.#choice.members.filter(({ report }) => report.hasOthers);
-    return whyNoFailover(
+    const reason = whyNoFailover(
       members.map(({ address, report }) => ({
         address,
         hasVote: report.priority !== 0,
         witnessed: this.#probes.get(address)?.witnessed ?? null,
       })),
     );
+    return reason && [reason, ...this.#failures.values().take(REASONS_MAX)].join('. ');
   }
 
   get isMasterDown(): boolean {

@@ -39,7 +39,7 @@ export function describeToleranceWith(running: number, voters: number): string {
   const spare = running - majorityOf(voters);
   const answering = `${running} of ${voters} voters ${running === 1 ? 'is' : 'are'} up`;
   if (spare >= 0) return `${answering}, so the cluster ${mayFail(spare)}`;
-  return `${answering}, but a quorum needs ${majorityOf(voters)}: writes fail, and only stale reads work`;
+  return `${answering}, but a quorum needs ${majorityOf(voters)}: writes fail, and so do reads that must be current`;
 }
 
 const isUnfit = (server: Status): boolean =>

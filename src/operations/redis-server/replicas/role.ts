@@ -208,6 +208,10 @@ export class ServerRole implements Role {
       throw invalid('this server does not have the data of its cluster yet: run kvraft status');
     if (source.hasChangedFiles)
       throw invalid("Redis has changed this server's files: run kvraft settle first");
+    if (this.isPrimary && this.#isDemoted)
+      throw invalid(
+        "this server has no replicaof, so that of the others leads here: change theirs, and send it REPLICAOF with the master's address first",
+      );
     if (
       members.length > 1 &&
       (this.isPrimary || electorates.some((voters) => voters.join() === String(serverId)))

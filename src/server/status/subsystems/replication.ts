@@ -325,7 +325,7 @@ export const problems = {
         nextStep:
           eligible >= 3
             ? 'start the servers that are down: they get their votes once three have caught up'
-            : `start ${eligible === 2 ? 'a third server' : `${3 - eligible} more servers`} with replicaof, and without replica-priority 0${eligible === 2 ? '; or start Sentinels of kvraft, and if they run, send them SENTINEL CKQUORUM' : ''}`,
+            : `${places.length >= 3 ? 'unless a server is still joining, ' : ''}start ${eligible === 2 ? 'a third server' : `${3 - eligible} more servers`} with replicaof, and without replica-priority 0${eligible === 2 ? '; or start Sentinels of kvraft, and if they run, send them SENTINEL CKQUORUM' : ''}`,
       };
     }),
   },
