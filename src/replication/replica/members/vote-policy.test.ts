@@ -87,10 +87,12 @@ test('a voter that is down or must not vote trades roles with a spare that has c
     ['V V:copy V:down S', 'add-voter 3, add-learner 2'],
   ));
 
-test('a leader hands over before it gives up its vote, if another voter can lead', () =>
+test('a leader that must not vote hands over first, if another voter can lead', () =>
   check(
     ['V:copy V V:lagging S', 'hand-over 1'],
-    ['V:copy V V', ''],
+    ['V:copy V V', 'hand-over 1,2'],
+    ['V:copy V:copy V:lagging', ''],
+    ['V:copy:fixed V V', ''],
     ['V:copy S', 'add-voter 1, add-learner 0'],
   ));
 

@@ -61,6 +61,7 @@ export function decideVotes(
     replacement(voters, candidate ?? spares[0], leader) ??
     promotion(voters, spares, wanted) ??
     demotion(voters, leader, witnessing, replicasMin) ??
+    abdication(voters, leader) ??
     exchange(voters, candidate, leader) ??
     (hasQuorum(voters) ? removal(members) : null)
   );
@@ -81,6 +82,15 @@ function replacement(
   if (leaving.member === leader && successors.length > 0)
     return { kind: 'hand-over', successors: successors.map(({ member }) => member) };
   return { kind: 'change', steps: [step('add-voter', spare), step('add-learner', leaving)] };
+}
+
+/** A voter that must not vote keeps its vote for lack of a spare, and so can win an election. */
+function abdication(voters: readonly ObservedMember[], leader: MemberId): VoteDecision | null {
+  const isUnwilling = voters.some((each) => each.member === leader && each.isManaged && !each.isEligible);
+  const successors = voters.filter(({ isEligible, isReady }) => isEligible && isReady);
+  return isUnwilling && successors.length > 0
+    ? { kind: 'hand-over', successors: successors.map(({ member }) => member) }
+    : null;
 }
 
 /** A sole voter gives up its own vote. */
