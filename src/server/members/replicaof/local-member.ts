@@ -76,6 +76,8 @@ export class LocalMember {
   isStopping = false;
   /** Whether the server at its `replicaof` address has no `replicaof` itself. */
   hasMetPrimary = false;
+  /** Whether that server has been missing since, so that it can have restarted with another role. */
+  isMeetingOutdated = false;
   #host: string | null;
 
   constructor(parts: MemberParts) {
@@ -173,6 +175,7 @@ export class LocalMember {
       isAlone &&
       hasWitnesses !== true &&
       this.hasMetPrimary &&
+      !this.isMeetingOutdated &&
       met !== undefined &&
       connected.includes(met.serverId)
     );
