@@ -15,6 +15,8 @@ import { askMembers, surveyMembers } from './survey.ts';
 
 const DETACH = "to make it a separate copy, run kvraft detach in this server's container or directory";
 
+const RECOVER = "if they are gone for good, run kvraft recover in this server's container or directory";
+
 const UNDECIDED =
   `this replica has restarted without replicaof, but its writes would still reach its cluster: ${DETACH}; to keep it a replica, ` +
   'restore that directive; to make it the primary, send FAILOVER TO with its address to the master, or if that is gone, REPLICAOF NO ONE to this server';
@@ -172,7 +174,10 @@ export class ServerRole implements Role {
     if ((!this.isPrimary || this.#isDemoted) && !isBySentinel) await this.#checkNoMaster();
     // The operator that sends this then sends this server's address to the other voters.
     const isFirstVoter = this.#isStarting && member.local.electorates.flat().includes(serverId);
-    if (!isFirstVoter) await this.#change({ kind: 'transfer', server: serverId });
+    if (!isFirstVoter)
+      await this.#change({ kind: 'transfer', server: serverId }).catch((error: unknown) => {
+        throw member.local.hasLeader === true ? error : invalid(`${messageOf(error)}; ${RECOVER}`);
+      });
     // Under Sentinels, the leadership alone makes a master.
     if (!isBySentinel) this.#become(null);
   }
