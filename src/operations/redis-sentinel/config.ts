@@ -167,6 +167,9 @@ const GLOBAL = new Map<string, Option<SentinelConfig>>([
   ['current-epoch', inert((_config, value) => integer(value, 0))],
 ]);
 
+/** The words that can follow `sentinel` in a configuration. */
+export const sentinelDirectives = (): string[] => ['monitor', ...GLOBAL.keys(), ...groupOptions('').keys()];
+
 function applySentinel(config: SentinelConfig, name: string, values: readonly string[]): void {
   const { groups, ignored } = config;
   const run = <Target>(option: Option<Target>, target: Target, given: readonly string[]): void => {

@@ -330,7 +330,7 @@ const data: readonly Row[] = [
   refused('import-mode', /^no$/i, 'use `kvraft import redis` instead'),
 ];
 
-const replication: readonly Row[] = [
+export const REPLICATION_ROWS: readonly Row[] = [
   translated(
     'replicaof slaveof',
     "[joins that server's cluster](redis-replicas.md)",
@@ -404,7 +404,14 @@ const replication: readonly Row[] = [
     '0 turns that off; other values are equal, because a write waits for a majority',
     ({ replication }, value) => (replication.checksLag = !/^0+$/.test(value)),
   ),
-  warned('replica-announced', /^yes$/i, 'Sentinels report every member'),
+  translated(
+    'replica-announced',
+    'with `no`, [Sentinels](redis-replicas.md#sentinels) do not list the server as a replica',
+    (settings, value, directive) =>
+      /^(yes|no)$/i.test(value)
+        ? (settings.replication.isAnnounced = isYes(value))
+        : ignoreValue(settings, directive, 'expected yes or no'),
+  ),
 ];
 
 const operation: readonly Row[] = [
@@ -510,7 +517,7 @@ export const ROWS: readonly Row[] = [
   ...tls,
   ...access,
   ...data,
-  ...replication,
+  ...REPLICATION_ROWS,
   ...own,
   ...operation,
 ];

@@ -29,6 +29,8 @@ export interface ReplicationSettings {
   isKeyEncrypted: boolean;
   announcedHost: string;
   announcedPort: number;
+  /** Whether Sentinels list it as a replica. */
+  isAnnounced: boolean;
   priority: number;
   replicasMin: number;
   /** False after `min-replicas-max-lag 0`, which turns `replicasMin` off. */
@@ -98,7 +100,8 @@ export const defaultSettings = (isInImage: boolean): Settings => ({
   replication: {
     ...{ replicaof: '', primary: null, isReadOnly: true },
     ...{ user: '', password: '', usesTls: false, cert: '', key: '', isKeyEncrypted: false },
-    ...{ announcedHost: '', announcedPort: 0, priority: 100, replicasMin: 0, checksLag: true },
+    ...{ announcedHost: '', announcedPort: 0, isAnnounced: true },
+    ...{ priority: 100, replicasMin: 0, checksLag: true },
   },
   password: '',
   users: [],

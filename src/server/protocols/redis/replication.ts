@@ -103,7 +103,7 @@ export interface Role {
   /** From the start until there is a leader: the member that its configuration makes the master, if it has reached that one. */
   readonly expectedMaster: number | null;
   /** What CONFIG SET can change. */
-  readonly settings: { isReadOnly: boolean; user: string; password: string };
+  readonly settings: { isReadOnly: boolean; isAnnounced: boolean; user: string; password: string };
   /** REPLICAOF with an address. If a member is `known` to have it, nothing needs to be asked there. */
   follow(primary: Address, known: number | null, isBySentinel: boolean): Promise<void>;
   /** REPLICAOF NO ONE. */

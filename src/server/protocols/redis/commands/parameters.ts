@@ -225,6 +225,10 @@ function roleParameters(client: RedisClient, { settings }: Role): Parameters {
     ...{
       'replica-read-only': readOnly,
       'slave-read-only': readOnly,
+      'replica-announced': yesOrNo(
+        () => settings.isAnnounced,
+        (isOn) => (settings.isAnnounced = isOn),
+      ),
       masteruser: text('user'),
       primaryuser: text('user'),
     },

@@ -31,6 +31,8 @@ async function countReplicas(
 export const waitForReplicas =
   (replyOf: (replicas: number) => Reply): Handler =>
   (client, args) => {
+    if (client.isReadOnly)
+      return error(`ERR ${args[0]?.toUpperCase()} cannot be used with replica instances.`);
     const numbers = args.slice(1).map(parseInteger);
     const timeout = numbers.pop() ?? null;
     if (numbers.includes(null)) return NOT_AN_INTEGER;

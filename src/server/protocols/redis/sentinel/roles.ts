@@ -146,7 +146,7 @@ function roleInfo(client: RedisClient): Fields {
     ...{ slave_read_repl_offset: appliedIndex, slave_repl_offset: appliedIndex },
     slave_priority: priorityOf(cluster, cluster.own().id),
     slave_read_only: Number(cluster.replication?.role.isReadOnly === true),
-    replica_announced: 1,
+    replica_announced: Number(cluster.replication?.role.settings.isAnnounced !== false),
   };
 }
 
