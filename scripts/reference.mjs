@@ -9,8 +9,10 @@ const { CLIENT_REFERENCE, clientReference } = await import('../dist/test/support
 writeFileSync(CLIENT_REFERENCE, await clientReference());
 const { REDIS_PAGE, redisPage } = await import('../dist/test/support/redis-reference.js');
 writeFileSync(REDIS_PAGE, await redisPage());
-const { DIRECTIVES_PAGE, directivesPage } = await import('../dist/test/support/directives-reference.js');
+const { DIRECTIVES_PAGE, directivesPage, REPLICAS_PAGE, replicasPage } =
+  await import('../dist/test/support/directives-reference.js');
 writeFileSync(DIRECTIVES_PAGE, await directivesPage());
+writeFileSync(REPLICAS_PAGE, await replicasPage());
 const { PROBLEMS_PAGE, problemsPage } = await import('../dist/test/support/problems-reference.js');
 writeFileSync(PROBLEMS_PAGE, await problemsPage());
 const { settingsPages } = await import('../dist/test/support/settings-reference.js');

@@ -41,6 +41,7 @@ const NEEDS_MACHINE = [
   'dist/test/process/docs/aging.slow.test.js',
   'dist/test/process/docs/kubernetes-doc.slow.test.js',
   'dist/test/process/packaging/kubernetes.slow.test.js',
+  'dist/test/third-party/redis/replication-operations.slow.test.js',
 ];
 
 const BACKLOGS = 'dist/test/third-party/redis/backlogs.slow.test.js';

@@ -4,7 +4,12 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import * as fc from 'fast-check';
-import { DIRECTIVES_PAGE, directivesPage } from '#test/support/directives-reference.js';
+import {
+  DIRECTIVES_PAGE,
+  directivesPage,
+  REPLICAS_PAGE,
+  replicasPage,
+} from '#test/support/directives-reference.js';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { formatSaveRules } from '../../server/protocols/redis/snapshots.ts';
@@ -38,8 +43,9 @@ function usersIn(text: string, ...flags: string[]): Map<string, DeclaredUser> {
   return usersOf(settings, readDeclarations(settings, directory).lines);
 }
 
-test('the manual has the current table', async () => {
+test('the manual has the current table and differences', async () => {
   assert.equal(readFileSync(DIRECTIVES_PAGE, 'utf8'), await directivesPage(), 'run npm run reference');
+  assert.equal(readFileSync(REPLICAS_PAGE, 'utf8'), await replicasPage(), 'run npm run reference');
 });
 
 test('no row hides a name of a later one', () => {

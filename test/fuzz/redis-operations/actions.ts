@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import type { Prng } from '#dist/base/prng.js';
 import { until } from '../../support/processes.ts';
 import { PATIENCE_MS } from '../../support/redis-service.ts';
+import { configure, pick, shuffled } from './choices.ts';
 import type { Pair } from './pair.ts';
 import type { Configuration, Side } from './side.ts';
 
@@ -24,24 +25,6 @@ const SIGNALS = [
   'SIGUSR2',
   'SIGWINCH',
 ] as const;
-
-const pick = <T>(prng: Prng, choices: readonly T[]): T => choices[prng.below(choices.length)]!;
-
-const shuffled = <T>(prng: Prng, items: readonly T[]): T[] =>
-  items
-    .map((item) => [prng.uint32(), item] as const)
-    .sort(([a], [b]) => a - b)
-    .map(([, item]) => item);
-
-/** Puts each directive into the file or among the flags. */
-function configure(prng: Prng, directives: Readonly<Record<string, string | number>>): Configuration {
-  const [lines, flags]: [string[], string[]] = [[], []];
-  for (const [name, value] of shuffled(prng, Object.entries(directives))) {
-    if (prng.chance(0.5)) lines.push(`${name} ${value}`);
-    else flags.push(`--${name}`, ...String(value).split(' '));
-  }
-  return { lines, flags };
-}
 
 /** Runs the actions on one pair of servers, which have the same data before each. */
 class Operator {

@@ -2,32 +2,9 @@
  * The accepted differences between operating `kvraft redis-server` and Valkey. This is the only list of them: the documentation shows
  * the same texts. The tester fails on any other difference, and on a listed one that it no longer finds.
  */
-import { matchesGlob } from '#dist/base/glob.js';
+import { DifferenceList } from './difference-list.ts';
 
-/** What was compared. The subject of a difference is a command, a parameter, a field or an action. */
-export type Kind =
-  | 'missing command'
-  | 'reply'
-  | 'missing parameter'
-  | 'default'
-  | 'directive'
-  | `${'refused' | 'ignored' | 'accepted'} CONFIG SET`
-  | 'INFO'
-  | 'login'
-  | 'exit'
-  | 'files'
-  | 'snapshot'
-  | 'question'
-  | 'start'
-  | 'data';
-
-export interface Difference {
-  readonly text: string;
-  /** The subjects, separated by white space. A `*` stands for any text. */
-  readonly cases: Readonly<Partial<Record<Kind, string>>>;
-}
-
-export const differences: Readonly<Record<string, Difference>> = {
+export const differences = new DifferenceList({
   Durability: {
     text: 'kvraft syncs every write to its own files, and reports that as `appendfsync always`. It keeps the writes that Redis would lose in a crash or with `SHUTDOWN NOSAVE`.',
     cases: {
@@ -49,16 +26,15 @@ export const differences: Readonly<Record<string, Difference>> = {
     cases: { exit: 'SIGUSR1' },
   },
   'Replication and Cluster': {
-    text: 'kvraft replicates by itself, so it lacks the commands for that, and the parameters are absent or fixed.',
+    text: "kvraft has [its own replication](redis-replicas.md#differences-in-operation) and no Redis Cluster, so it lacks the commands for Redis's, and most parameters are absent or fixed.",
     cases: {
-      'missing command':
-        'replicaof slaveof psync failover migrate restore-asking clusterscan client|import-source',
+      'missing command': 'psync migrate restore-asking clusterscan client|import-source',
       reply: 'cluster|keyslot',
       'missing parameter':
-        'cluster-* slot-* replica* slave* master* primary* min-*-max-lag dual-* propagation-* import-mode bind-source-addr',
+        'cluster-* slot-* replica* slave* min-*-max-lag dual-* propagation-* import-mode bind-source-addr',
       'refused CONFIG SET':
-        'cluster-* slot-* replica-* slave-* master* primary* min-* dual-* propagation-* import-mode bind-source-addr',
-      default: '*-read-only *-serve-stale-data',
+        'cluster-* slot-* replica-* slave-* min-* dual-* propagation-* import-mode bind-source-addr',
+      default: '*-serve-stale-data',
     },
   },
   'Data commands': {
@@ -68,19 +44,18 @@ export const differences: Readonly<Record<string, Difference>> = {
     },
   },
   'Diagnostic commands': {
-    text: 'DEBUG, COMMANDLOG, CLIENT PAUSE, the reports of MEMORY and a few other tools for the internals of Redis are missing. COMMAND DOCS needs the names of commands.',
+    text: 'DEBUG, COMMANDLOG, the reports of MEMORY and a few other tools for the internals of Redis are missing. COMMAND DOCS needs the names of commands.',
     cases: {
-      'missing command':
-        'debug commandlog|* client|*pause memory|* latency|graph lolwut pfdebug pfselftest script|debug',
+      'missing command': 'debug commandlog|* memory|* latency|graph lolwut pfdebug pfselftest script|debug',
       reply: 'command|docs',
       'missing parameter': 'commandlog-*',
       'refused CONFIG SET': 'commandlog-*',
     },
   },
   'Changes at run time': {
-    text: 'TLS and the limit on clients change only with a restart, and CONFIG REWRITE is missing. CONFIG GET omits secrets and most details of TLS and sockets.',
+    text: 'TLS and the limit on clients change only with a restart, and CONFIG REWRITE is refused. CONFIG GET omits secrets and most details of TLS and sockets.',
     cases: {
-      'missing command': 'config|rewrite',
+      reply: 'config|rewrite',
       'missing parameter': 'tls-* unixsocket* enable-protected-configs rdma-* socket-mark-id',
       'refused CONFIG SET': 'tls-* protected-mode maxclients rdma-port',
       default: 'tls-auth-clients',
@@ -121,16 +96,4 @@ export const differences: Readonly<Record<string, Difference>> = {
       'ignored CONFIG SET': 'client-output-buffer-limit',
     },
   },
-};
-
-export const listedCases = Object.values(differences).flatMap(({ cases }) =>
-  Object.entries(cases).flatMap(([kind, subjects]) =>
-    subjects.split(/\s+/).map((pattern) => ({
-      name: `${kind}: ${pattern}`,
-      covers: (found: Kind, subject: string): boolean => found === kind && matchesGlob(pattern, subject),
-    })),
-  ),
-);
-
-export const isListed = (kind: Kind, subject: string): boolean =>
-  listedCases.some(({ covers }) => covers(kind, subject));
+});

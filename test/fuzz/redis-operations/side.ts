@@ -22,26 +22,31 @@ export interface Configuration {
 /** The commands that read the keys which the actions write. */
 const READS = ['GET string', 'EXPIRETIME string', 'LRANGE list 0 -1', 'HGETALL hash'];
 
+export type Program = 'valkey-server' | 'kvraft';
+
 export class Side {
   /** The operator's own files: the configuration and the backups. */
   readonly home = newDirectory();
+  readonly service: RedisService;
+  /** The command with which each connection logs in, if it needs to. */
+  login: Command | undefined;
   readonly #t: TestContext;
-  readonly #program: 'valkey-server' | 'kvraft';
-  readonly #service: RedisService;
+  readonly #program: Program;
+  #args: readonly string[] = [];
   #server: Started | undefined;
 
-  private constructor(t: TestContext, program: 'valkey-server' | 'kvraft', service: RedisService) {
+  private constructor(t: TestContext, program: Program, service: RedisService) {
     this.#t = t;
     this.#program = program;
-    this.#service = service;
+    this.service = service;
   }
 
-  static async create(t: TestContext, program: 'valkey-server' | 'kvraft'): Promise<Side> {
+  static async create(t: TestContext, program: Program): Promise<Side> {
     return new Side(t, program, await RedisService.create(t));
   }
 
   get port(): number {
-    return this.#service.port;
+    return this.service.port;
   }
 
   get server(): Started {
@@ -49,8 +54,12 @@ export class Side {
     return this.#server;
   }
 
+  get isRunning(): boolean {
+    return this.#server?.exit === null;
+  }
+
   pathOf(name: string): string {
-    return join(this.#service.directory, name);
+    return join(this.service.directory, name);
   }
 
   /** The entries of `dir`, without kvraft's own: its data, and a directory that has nothing but its guard. */
@@ -63,13 +72,22 @@ export class Side {
   }
 
   /** Returns false if the server exits instead. */
-  start({ lines, flags, users }: Configuration, ...more: string[]): Promise<boolean> {
+  start(configuration: Configuration, ...more: string[]): Promise<boolean> {
+    this.configure(configuration, ...more);
+    return this.launch().ready();
+  }
+
+  /** Writes the files, and sets the flags of the next start. */
+  configure({ lines, flags, users }: Configuration, ...more: string[]): void {
     const [file, aclFile] = [join(this.home, 'redis.conf'), join(this.home, 'users.acl')];
     if (users !== undefined) writeFileSync(aclFile, `${users.join('\n')}\n`);
     const own = ['bind 127.0.0.1', ...(users === undefined ? [] : [`aclfile ${aclFile}`])];
     writeFileSync(file, `${[...own, ...lines].join('\n')}\n`);
-    this.#server = this.#service.launch(this.#program, [file, ...flags, ...more]);
-    return this.#server.ready();
+    this.#args = [file, ...flags, ...more];
+  }
+
+  launch(): Started {
+    return (this.#server = this.service.launch(this.#program, this.#args));
   }
 
   /** Kills the server, and empties its directory. */
@@ -78,9 +96,17 @@ export class Side {
     for (const name of readdirSync(this.pathOf(''))) rmSync(this.pathOf(name), { recursive: true });
   }
 
+  /** Returns a connection that has logged in. It closes if a reply does not come. */
+  async connect(): Promise<RawRedis> {
+    const redis = new RawRedis(this.port);
+    redis.socket.setTimeout(PATIENCE_MS, () => redis.socket.destroy());
+    if (this.login !== undefined) await redis.call(this.login);
+    return redis;
+  }
+
   /** Sends commands on a new connection. Like many clients, it continues after an error. */
   async askAll(...commands: readonly Command[]): Promise<string[]> {
-    using redis = new RawRedis(this.port);
+    using redis = await this.connect();
     const replies: string[] = [];
     for (const command of commands) replies.push(await redis.call(command));
     return replies;

@@ -43,7 +43,7 @@ function argumentsOf(list: readonly Reply[]): string[] {
 }
 
 /** What a script can rely on in any reply: the code of an error, a status, or the type. */
-function outcomeOf(reply: string): string {
+export function outcomeOf(reply: string): string {
   if (/^-ERR unknown (sub)?command/.test(reply)) return 'unknown';
   return /^([-+]\S*|[$*]-1|closed|.)/.exec(reply)?.[0] ?? '';
 }
@@ -57,18 +57,26 @@ async function startBoth(pair: Pair): Promise<RedisConnection> {
   return new RedisConnection(pair.valkey.port);
 }
 
-export async function surveyCommands(pair: Pair): Promise<void> {
-  using valkey = await startBoth(pair);
-  const names = itemsOf(await valkey.ask('COMMAND', 'LIST'))
+/** The commands and subcommands that a Valkey has, each with the shortest arguments that fit it. */
+export async function commandsOf(valkey: RedisConnection): Promise<Map<string, string[]>> {
+  const commands = new Map<string, string[]>();
+  for (const name of itemsOf(await valkey.ask('COMMAND', 'LIST'))
     .map(textOf)
-    .sort();
-  assert.ok(names.length > 300 && TRIED_ELSEWHERE.every((name) => names.includes(name)));
-  for (const name of names) {
+    .sort()) {
     const [, docs] = itemsOf(await valkey.ask('COMMAND', 'DOCS', name));
     const { arguments: list = [], subcommands } = Object.fromEntries(pairsOf(docs));
-    if (TRIED_ELSEWHERE.includes(name) || subcommands !== undefined) continue;
+    if (subcommands === undefined) commands.set(name, argumentsOf(itemsOf(list)));
+  }
+  return commands;
+}
+
+export async function surveyCommands(pair: Pair): Promise<void> {
+  using valkey = await startBoth(pair);
+  const commands = await commandsOf(valkey);
+  assert.ok(commands.size > 300 && TRIED_ELSEWHERE.every((name) => commands.delete(name)));
+  for (const [name, generated] of commands) {
     const outcomes = await pair.both(async (side) => {
-      const args = ARGUMENTS[name]?.(side).split(' ') ?? argumentsOf(itemsOf(list));
+      const args = ARGUMENTS[name]?.(side).split(' ') ?? generated;
       const reply = await side.ask('DEL key', [...name.split('|'), ...args]);
       if (/save|sync|aof/.test(name)) await side.settle();
       return outcomeOf(reply);
@@ -78,7 +86,7 @@ export async function surveyCommands(pair: Pair): Promise<void> {
 }
 
 /** Another value of the same form, where there is an obvious one. Ports stay, because the next one belongs to another server. */
-function changed(name: string, value: string): string {
+export function changed(name: string, value: string): string {
   if (/^(yes|no)$/.test(value)) return value === 'yes' ? 'no' : 'yes';
   return /^-?\d+$/.test(value) && !name.endsWith('port') ? String(Number(value) + 1) : value;
 }
