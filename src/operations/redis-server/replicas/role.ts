@@ -44,6 +44,8 @@ export class ServerRole implements Role {
   readonly #parts: RoleParts;
   readonly #member: LocalMember;
   #hasHadLeader = false;
+  /** Whether its role has changed since the start. */
+  #hasNewRole = false;
   /** A Sentinel would turn a second master back into a replica, so under Sentinels an undecided server is one. */
   #hasSeenSentinels = false;
   /** As of the last tick. */
@@ -56,7 +58,8 @@ export class ServerRole implements Role {
     this.settings = parts.translation.replication;
     if (this.isUndecided) return;
     const { replicaof = '', told } = this.#member.record;
-    if (replicaof !== this.settings.replicaof)
+    const isUndone = told?.primary != null && this.settings.primary === null;
+    if (replicaof !== this.settings.replicaof || isUndone)
       this.#member.remember({ replicaof: this.settings.replicaof || undefined, told: undefined });
     else if (told !== undefined)
       reportToldRole(this.#member.record, this.settings, this.#member.parts.logger);
@@ -92,8 +95,10 @@ export class ServerRole implements Role {
   get expectedMaster(): number | null {
     if (!this.#isStarting) return null;
     const { follows } = this;
-    if (this.settings.primary === null) return this.#member.record.serverId;
-    return follows !== null && this.#member.local.connected.includes(follows) ? follows : null;
+    if (follows !== null && this.#member.local.connected.includes(follows)) return follows;
+    // Redis forgets REPLICAOF at a restart. Operators repeat it, with the new address, only for a server that calls itself a master.
+    const wouldBeMaster = this.settings.replicaof === '' && !this.#hasNewRole;
+    return this.settings.primary === null || wouldBeMaster ? this.#member.record.serverId : null;
   }
 
   /** Whether it is a member that has had no leader since its start. */
@@ -250,6 +255,7 @@ export class ServerRole implements Role {
     this.settings.primary = primary;
     if (isLasting) member.remember(roleFields(this.settings));
     if (!isChange) return;
+    this.#hasNewRole = true;
     this.#parts.source.contacts.forgetPrimary();
     // Until it has met a member there, even a writable replica refuses writes.
     if (primary !== null && serverId !== null)
