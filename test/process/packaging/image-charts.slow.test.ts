@@ -1,8 +1,9 @@
 /** Runs pods like those of the common charts and operators on Redis or Valkey, and then on the image `kvraft-redis`. */
+import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { bitnamiChart, redisHaChart } from '../../support/deployments/charts.ts';
 import { Deployment } from '../../support/deployments/deployment.ts';
-import { runLifeCycle } from '../../support/deployments/life-cycle.ts';
+import { restartFromZero, runLifeCycle } from '../../support/deployments/life-cycle.ts';
 import { opstreeOperator, spotahomeOperator } from '../../support/deployments/operators.ts';
 import { valkeyChart } from '../../support/deployments/shapes.ts';
 import { imageNode, ImageStore } from '../../support/image.ts';
@@ -41,10 +42,34 @@ for (const [name, shape, swap] of [
     'rolling',
   ],
   ["Spotahome's operator", spotahomeOperator, 'from zero'],
-  ["Opstree's operator", opstreeOperator, 'rolling'],
+  ["Opstree's operator", opstreeOperator, 'from zero'],
 ] as const)
   test(`${name} keeps one master and its data through restarts and failures`, { skip }, (t) =>
     Deployment.run(store, shape, 'original', (deployment) =>
       runLifeCycle(deployment, swap, (step) => t.diagnostic(step)),
     ),
   );
+
+test("Opstree's operator forms a new cluster from empty servers", { skip }, () =>
+  Deployment.run(store, opstreeOperator, 'kvraft', async (deployment) => {
+    assert.equal(await deployment.ask(await deployment.settled(), 'incr orders\nwait 2 30000'), '1 2');
+  }),
+);
+
+test(
+  "under Opstree's operator, a rolling update starts no second master, and a restart from zero completes it",
+  { skip },
+  () =>
+    Deployment.run(store, opstreeOperator, 'original', async (deployment) => {
+      assert.equal(await deployment.ask(await deployment.settled(), 'incr orders\nwait 2 30000'), '1 2');
+      deployment.system = 'kvraft';
+      for (const server of deployment.servers.toReversed()) {
+        await deployment.remove(server);
+        await deployment.startInOrder([server]);
+        assert.match(await deployment.ask(server, 'incr orders'), /^MASTERDOWN/);
+        await deployment.shape.reconcile?.(deployment);
+      }
+      await restartFromZero(deployment);
+      assert.equal(await deployment.ask(await deployment.settled(), 'incr orders'), '2');
+    }),
+);

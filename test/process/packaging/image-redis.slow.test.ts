@@ -245,6 +245,22 @@ test("Sentinels and replicas start from their commands, and from Bitnami's varia
   assert.match(await redis(replica, 'role'), /^slave 127.0.0.1 7000/);
 });
 
+test(
+  "a pod of Opstree's operator serves no data by itself, unless it is meant to be the only one",
+  { skip },
+  async () => {
+    await using docker = new Docker(store);
+    for (const [variables, reply] of [
+      [[], /^MASTERDOWN .*KVRAFT_REPLICAS/],
+      [['--env=KVRAFT_REPLICAS=0'], /^1$/],
+    ] as const) {
+      const pod = await docker.run('--env=SETUP_MODE=replication', ...variables, IMAGE, '--port', '6379');
+      await pod.logs(/Ready to accept/);
+      assert.match(await redis(pod, 'incr orders'), reply);
+    }
+  },
+);
+
 test("redis-cli has the option -t and Valkey's URIs", { skip }, async () => {
   await using docker = new Docker(store);
   const server = await serve(docker, [IMAGE]);

@@ -102,6 +102,45 @@ export const spotahomeOperator: ShapeFactory = async (docker) => {
   };
 };
 
+const fieldOf = ({ info }: Pod, name: string): string =>
+  new RegExp(`\\b${name}:(\\S*)`).exec(info)?.[1] ?? '';
+const replicasOf = (pod: Pod): number => Number(fieldOf(pod, 'connected_slaves'));
+const offsetOf = (pod: Pod): number => Number(fieldOf(pod, 'master_repl_offset'));
+
+/** The operator never promotes a replica, and chooses among masters without replicas only if all pods are such masters. */
+function opstreeMaster(pods: readonly Pod[], recorded: Service | undefined): Pod | undefined {
+  const masters = pods.filter(isMaster);
+  if (masters.length === 1) return masters[0];
+  const established = masters.find((pod) => replicasOf(pod) > 0);
+  if (established !== undefined || masters.length < pods.length) return established;
+  return (
+    pods.find(({ service }) => service === recorded) ?? pods.toSorted((a, b) => offsetOf(b) - offsetOf(a))[0]
+  );
+}
+
+/** Returns the master, which the operator records for its next pass. */
+async function reconcileOpstree(
+  deployment: Operated,
+  recorded: Service | undefined,
+): Promise<Service | undefined> {
+  const pods = await observe(deployment);
+  const master = opstreeMaster(pods, recorded);
+  if (master === undefined) return undefined;
+  const others = pods.filter((pod) => pod !== master);
+  const isOrphan = (pod: Pod): boolean =>
+    fieldOf(pod, 'master_link_status') === 'down' &&
+    !pods.some(({ ip }) => ip === fieldOf(pod, 'master_host'));
+  const targets = others.filter(
+    others.some(isMaster) ? isMaster : (pod) => replicasOf(master) === 0 || isOrphan(pod),
+  );
+  const hasKeys = async ({ service }: Pod): Promise<boolean> =>
+    (await deployment.ask(service, 'info keyspace')).includes('keys=');
+  if (!(await hasKeys(master))) for (const pod of targets) if (await hasKeys(pod)) return undefined;
+  for (const { service } of targets)
+    if (!(await deployment.ask(service, `slaveof ${master.ip} 6379`)).startsWith('OK')) return undefined;
+  return master.service;
+}
+
 /** Every server starts as a master, with the configuration that the operator's init container generates. */
 export const opstreeOperator: ShapeFactory = async (docker) => {
   const files = await configMap(docker, '/etc/redis', {
@@ -115,17 +154,9 @@ save 900 1\nAppendonly yes\nAppendfilename "Appendonly.aof"\ndir /data`,
     health: ['sh', '-c', `redis-cli ${LOGIN.join(' ')} ping | grep PONG`],
   }));
   await claims(docker, servers);
-  let lastMaster = servers[0];
+  let recorded: Service | undefined;
   const reconcile = async (deployment: Operated): Promise<void> => {
-    const pods = await observe(deployment);
-    const masters = pods.filter(isMaster);
-    const withReplicas = masters.find(({ info }) => !info.includes('connected_slaves:0'));
-    const fallback =
-      masters.length === pods.length ? pods.find(({ service }) => service === lastMaster) : undefined;
-    const master = withReplicas ?? (masters.length === 1 ? masters[0] : fallback);
-    if (master === undefined) return;
-    lastMaster = servers.find((server) => server === master.service);
-    await follow(deployment, withReplicas === undefined ? pods : masters, master);
+    recorded = (await reconcileOpstree(deployment, recorded)) ?? recorded;
   };
   return { server: 'redis-server', servers, reconcile, isOrdered: true, cli: LOGIN, endpoint: {} };
 };
