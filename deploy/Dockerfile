@@ -49,6 +49,7 @@ RUN cd /usr/local/bin \
   && ln -s /opt/kvraft/deploy/redis-image/redis-server.sh redis-server \
   && ln -s /opt/kvraft/deploy/redis-image/redis-cli.sh redis-cli \
   && ln -s /opt/kvraft/deploy/redis-image/redis-sentinel.sh redis-sentinel \
+  && ln -s /opt/kvraft/deploy/redis-image/grep.sh grep \
   && ln -s redis-server valkey-server \
   && ln -s redis-sentinel valkey-sentinel \
   && ln -s redis-cli valkey-cli \

@@ -261,6 +261,21 @@ test(
   },
 );
 
+test('grep takes \\d for a digit, as in the Alpine images', { skip }, async () => {
+  await using docker = new Docker(store);
+  const shell = await docker.run(IMAGE, 'sleep', 'infinity');
+  await shell.until('runs', async () => (await shell.exec(['true'])).code === 0);
+  const lines = Buffer.from('pod-12\npod-d\npod-\\d\n');
+  for (const [args, match] of [
+    [String.raw`-E ^[[:alpha:]]+-\d{2}$`, 'pod-12'],
+    [String.raw`-e \d`, 'pod-12'],
+    [String.raw`-F \d`, String.raw`pod-\d`],
+    [String.raw`\\d`, String.raw`pod-\d`],
+    [String.raw`pod-[\d]$`, 'pod-d'],
+  ] as const)
+    assert.equal(succeeded(await shell.exec(['grep', ...args.split(' ')], [], lines)), `${match}\n`, args);
+});
+
 test("redis-cli has the option -t and Valkey's URIs", { skip }, async () => {
   await using docker = new Docker(store);
   const server = await serve(docker, [IMAGE]);
