@@ -11,7 +11,7 @@ export const RELEASE = 7;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 4;
+export const DRAFT: number = 5;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -234,6 +234,8 @@ const FEATURES = {
   rotatedKeys: 7,
   /** The state records the Sentinels, with whose grant one of two voters continues alone. */
   witnesses: 7,
+  /** Changing a function library needs the permission to write all Redis keys, and HGETEX with an option needs that for its key. */
+  confinedWrites: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -172,14 +172,14 @@ function checkSizes(db: Database, args: readonly string[]): void {
 /** Checks the permissions and sizes of a command, and runs it. Throws a `RedisError` for an error reply. */
 export function runCommand(db: Database, command: Command, args: readonly string[]): Reply {
   db.work.charge(COST.command + args.length);
-  const { permissions } = db.context;
+  const { permissions, release } = db.context;
   if (permissions?.denies(command.name, args) === true)
     throw db.deniedCommand(command.name, command.access === 'read' ? 'read' : 'write');
   db.command = command.name;
   let position = 0;
   const keys = keysOf(command, args);
   for (const key of keys)
-    db.require(rightOf(command, position), key, needAt(permissions, command.keys, args, position++));
+    db.require(rightOf(command, position), key, needAt(permissions, command.keys, args, position++, release));
   const { observer } = db.context.state;
   if (observer !== null && command.access === 'read') for (const key of keys) observer.read(db.prefix, key);
   // Checked up front, so that a command never fails after it has stored some of its arguments.

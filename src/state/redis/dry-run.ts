@@ -1,5 +1,5 @@
 /** Predicts whether a user is allowed to run a command, for ACL DRYRUN, ACL LOG and `redis.acl_check_cmd`. */
-import { databasePrefix, databasePrefixes } from '../../api/redis/request.ts';
+import { databasePrefix, databasePrefixes, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { RELEASE, supports } from '../../common/releases.ts';
 import type { Permissions } from '../access/permissions.ts';
 import { rangeOf } from '../../api/transaction.ts';
@@ -63,10 +63,10 @@ export function denialOf(
   const prefix = databasePrefix(selected.index);
   const row = command ?? portRowOf(args, release);
   const right = command === undefined || command.access === 'read' ? 'read' : 'write';
-  if (permissions.denies(row.name, args) || !meetsRequirement(permissions, selected, row, right))
+  if (permissions.denies(row.name, args) || !meetsRequirement(permissions, selected, row, right, release))
     return { reason: 'command', object: row.name };
   const may = (needed: 'read' | 'write', key: string, at = 0): boolean =>
-    permissions.mayUse(needed, key, needAt(permissions, row.keys, args, at)) &&
+    permissions.mayUse(needed, key, needAt(permissions, row.keys, args, at, release)) &&
     permissions.mayUse('read', key);
   const key = keysOf(row, args).find(
     (key, at) => !may(command === undefined ? 'read' : rightOf(command, at), prefix + key, at),
@@ -80,11 +80,18 @@ export function denialOf(
   return channel === undefined ? null : { reason: 'channel', object: channel };
 }
 
+/** Other users run the code with their own permissions, in any database. */
+export const mayChangeLibraries = (permissions: Permissions, release: number): boolean =>
+  supports(release, 'confinedWrites')
+    ? permissions.mayRange('write', REDIS_PREFIX, rangeOf(REDIS_PREFIX).end)
+    : permissions.mayAny('write');
+
 function meetsRequirement(
   permissions: Permissions,
   { index, databases }: Selected,
   { name, flags }: CommandRow,
   right: 'read' | 'write',
+  release: number,
 ): boolean {
   const mayAllOf = (start: string): boolean => permissions.mayRange(right, start, rangeOf(start).end);
   if (permissions.grants(name)) return true;
@@ -92,6 +99,6 @@ function meetsRequirement(
   if (flags.has('all_databases'))
     return permissions.mayAll(right) || databasePrefixes(databases).every(mayAllOf);
   if (flags.has('database')) return mayAllOf(databasePrefix(index));
-  if (flags.has('any_writable_key')) return permissions.mayAny('write');
+  if (flags.has('libraries')) return mayChangeLibraries(permissions, release);
   return !flags.has('any_key') || permissions.hasRules || permissions.mayAny('read');
 }

@@ -33,8 +33,8 @@ type Requirement =
   | 'all_databases'
   /** The user must be allowed to read at least one key. */
   | 'any_key'
-  /** The user must be allowed to write at least one key. */
-  | 'any_writable_key'
+  /** It changes the function libraries: see `mayChangeLibraries`. */
+  | 'libraries'
   /** The user must be an administrator, or have a role that allows it. */
   | 'manage';
 

@@ -1,5 +1,6 @@
 /** Which arguments of a Redis command are keys or channels, and what the command does with them. */
 import { parseInteger } from '../../api/redis/numbers.ts';
+import { RELEASE } from '../../common/releases.ts';
 import type { KeyNeed } from '../access/key-patterns.ts';
 import type { Permissions } from '../access/permissions.ts';
 
@@ -42,6 +43,8 @@ export interface KeySpec extends Positions {
   readonly othersUse: KeyUse;
   /** Present if the use depends on the options. `firstUse` then covers all of them. */
   readonly useWith?: (args: Args) => KeyUse;
+  /** Present if the command needs other permissions than Valkey's flags say. */
+  readonly neededUse?: (args: Args, release: number) => KeyUse;
   readonly searches?: readonly KeySearch[];
   readonly channels?: Positions;
   /** For a command that lists keys: the prefix that they all have. */
@@ -105,9 +108,10 @@ export function needAt(
   keys: KeySpec,
   args: Args,
   position: number,
+  release = RELEASE,
 ): KeyNeed {
   if (permissions?.hasOneWayPatterns !== true) return 'any';
-  const use = keys.useWith?.(args) ?? useAt(keys, position);
+  const use = keys.neededUse?.(args, release) ?? keys.useWith?.(args) ?? useAt(keys, position);
   const writes = /insert|update|delete/.test(use);
   return use.includes('access') ? (writes ? 'both' : 'read') : writes ? 'write' : 'any';
 }

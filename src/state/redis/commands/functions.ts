@@ -8,6 +8,7 @@ import { limits } from '../../../common/limits.ts';
 import { fail, option, type Args } from '../arguments.ts';
 import { read, since, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { mayChangeLibraries } from '../dry-run.ts';
 import { NO_KEYS } from '../key-spec.ts';
 import {
   Catalog,
@@ -38,9 +39,9 @@ const changing = (
   rule: 'enforced' | 'waived',
   change: (db: Database, args: Args) => Reply,
 ) =>
-  write(name, arity, 'slow noscript any_writable_key @scripting', rule, NO_KEYS, (db, args) => {
-    // Other users run the code with their own permissions.
-    if (db.context.permissions?.mayAny('write') === false && !db.isGranted)
+  write(name, arity, 'slow noscript libraries @scripting', rule, NO_KEYS, (db, args) => {
+    const { permissions, release } = db.context;
+    if (permissions !== null && !mayChangeLibraries(permissions, release) && !db.isGranted)
       throw db.deniedCommand(name, 'write');
     if (rule === 'enforced') db.requireMemory();
     return change(db, args);

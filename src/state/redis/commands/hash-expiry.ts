@@ -1,11 +1,12 @@
 /** The commands for the expiry times of hash fields, and the others that list their fields after `FIELDS <count>`, as in Valkey 9. */
 import type { Reply } from '../../../api/redis/reply.ts';
+import { supports } from '../../../common/releases.ts';
 import { timeBase, type TimeBase } from '../../format/records.ts';
 import { fail, int64, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { read, since, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { ExpiringHash } from '../expiring-hash.ts';
-import { oneKey } from '../key-spec.ts';
+import { oneKey, type KeySpec } from '../key-spec.ts';
 import { hashAt, hashChanged } from './hashes.ts';
 import { expiryCondition, expiryTime } from './keys.ts';
 import { collected } from './strings.ts';
@@ -29,6 +30,13 @@ const setter = (name: string, unit: Unit): Command =>
 const getter = (name: string, unit: Unit): Command =>
   read(name, -5, 'fast', oneKey('RO access'), (db, args) => httl(db, args, unit));
 
+/** Valkey takes it for a read, although an option changes or deletes the fields. */
+const HGETEX_KEY: KeySpec = {
+  ...oneKey('RW access'),
+  neededUse: ([, , first], release) =>
+    option(first) !== 'fields' && supports(release, 'confinedWrites') ? 'RW access update' : 'RW access',
+};
+
 export const hashExpiryCommands: readonly Command[] = since('fieldExpiry', [
   setter('hexpire', UNITS.ex),
   setter('hpexpire', UNITS.px),
@@ -39,7 +47,7 @@ export const hashExpiryCommands: readonly Command[] = since('fieldExpiry', [
   getter('hexpiretime', UNITS.exat),
   getter('hpexpiretime', UNITS.pxat),
   write('hpersist', -5, 'fast', 'waived', oneKey('RW update'), hpersist),
-  write('hgetex', -5, 'fast lookup', 'waived', oneKey('RW access'), hgetex),
+  write('hgetex', -5, 'fast lookup', 'waived', HGETEX_KEY, hgetex),
   write('hsetex', -6, 'fast', 'enforced', oneKey('RW insert'), hsetex),
   write('hgetdel', -5, 'fast', 'waived', oneKey('RW access delete'), hgetdel),
 ]);
