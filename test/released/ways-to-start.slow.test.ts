@@ -16,8 +16,8 @@ after(() => rmSync(parent, { recursive: true }));
 const env = { KVRAFT_FINISH_UPGRADE: 'manual' };
 
 /** Starts a server in `cwd`, and resolves when its output matches `ready`. Disposal stops it. */
-async function start(build: string, cwd: string, words: string, ready = /"listening"/) {
-  const program = new Program(executableOf(build), words.split(' '), { cwd, env });
+async function start(build: string, cwd: string, words: string, ready = /"listening"/, variables = {}) {
+  const program = new Program(executableOf(build), words.split(' '), { cwd, env: { ...env, ...variables } });
   const [, captured = ''] = await until(`kvraft ${words} is ready`, async () => {
     assert.equal(program.process.exitCode, null, program.stderr);
     return ready.exec(program.stdout + program.stderr);
@@ -73,7 +73,7 @@ test('dev gains a configuration and a secret, and can be rolled back', { skip },
   assert.equal(await run(cwd, `get key --servers ${server.captured}`), 'value');
 });
 
-test('a server still joins dev without a secret', async () => {
+test('a server joins dev only with its secret', async () => {
   const [cwd, other] = ['dev-', 'joining-'].map((name) => mkdtempSync(join(parent, name))) as [
     string,
     string,
@@ -85,9 +85,15 @@ test('a server still joins dev without a secret', async () => {
     `member add 1 localhost --client-port ${client} --log-port ${log} --servers ${server.captured}`,
   );
   assert.match(advice, /--join/);
-  assert.doesNotMatch(advice, /secret/);
-  await using joined = new Servers();
-  await joined.start(root, other, `server 1 --join ${server.captured}`);
+  assert.match(advice, /KVRAFT_CLUSTER_SECRET_FILE/);
+  const words = `server 1 --join ${server.captured}`;
+  assert.match(
+    (await kvraftIn({ cwd: other }, ...words.split(' '))).stderr,
+    /the cluster secret is required/,
+  );
+  await using _ = await start(root, other, words, undefined, {
+    KVRAFT_CLUSTER_SECRET_FILE: join(cwd, 'data', 'single-server', 'cluster-secret'),
+  });
   await run(other, `put key value --servers localhost:${client}`);
 });
 

@@ -180,14 +180,11 @@ export function localSettings(options: LocalOptions): SingleSettings {
     ...(usesDefaultPorts ? { EtcdPort: DEFAULT_PORTS.etcd, RedisPort: DEFAULT_PORTS.redis } : LOCAL_PORTS),
     ...(sentinel && { SentinelPort: usesDefaultPorts ? DEFAULT_PORTS.sentinel : LOCAL_SENTINEL_PORT }),
   };
-  // Up to release 5, such a server had no secret of its own, and others could join it without one.
-  const settings = usual.secret === null ? { clusterSecretRequired: false } : {};
   return {
     volume: usual.path,
     hostname: 'localhost',
     ports,
     ifTaken: 'next',
-    settings,
     environment,
     staysAlone: true,
   };
