@@ -62,6 +62,12 @@ async function redisSettingsOf(
       logfile: encodeUtf8(translation.logFile),
       pidfile: encodeUtf8(translation.pidFile),
       daemonize: translation.isDaemon ? 'yes' : 'no',
+      // Renewal hooks set these to the same paths, to make Redis read the files again.
+      ...(keys && {
+        'tls-cert-file': encodeUtf8(tls.cert),
+        'tls-key-file': encodeUtf8(tls.key),
+        'tls-ca-cert-file': encodeUtf8(tls.ca),
+      }),
     },
     acl,
   };
