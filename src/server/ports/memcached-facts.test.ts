@@ -14,8 +14,11 @@ test('stats reports the quota on all keys, and the threads', () => {
   };
   const facts = memcachedFacts(0, context as Parameters<typeof memcachedFacts>[1]);
   const stats = (): unknown[] =>
-    ['limit_maxbytes', 'threads'].map((name) => new Map(facts.general()).get(name));
-  assert.deepEqual(stats(), [0, 3]);
+    ['bytes', 'limit_maxbytes', 'threads'].map((name) => new Map(facts.general()).get(name));
+  assert.deepEqual(stats(), [undefined, 0, 3]);
   store.client.do(store.nowMs, { op: 'access', change: { action: 'set-quota', prefix: '', bytes: 4_096 } });
-  assert.deepEqual(stats(), [4_096, 3]);
+  assert.deepEqual(stats(), [0, 4_096, 3]);
+  store.call('set', 'page', 'hello');
+  store.settle();
+  assert.deepEqual(stats(), ['redis/0/pagehello'.length, 4_096, 3]);
 });

@@ -29,6 +29,7 @@ export function memcachedFacts(port: number, context: FactsContext): MemcachedFa
     items: () => machine.keyCount,
     evictions: () => evictions().reduce((sum, { evicted }) => sum + evicted, 0),
     general() {
+      const quota = machine.quotas.find('');
       const { userCPUTime, systemCPUTime } = process.resourceUsage();
       return [
         ['pid', process.pid],
@@ -41,6 +42,8 @@ export function memcachedFacts(port: number, context: FactsContext): MemcachedFa
         ['rusage_system', seconds(systemCPUTime)],
         ['max_connections', admission.connectionsMax],
         ['curr_connections', admission.connections],
+        // Only a quota counts the bytes of its keys.
+        ...(quota === null ? [] : [['bytes', quota.used.bytes] as const]),
         ['limit_maxbytes', bytesMax()],
         ['accepting_conns', 1],
         ['threads', config.clientThreads + 1],
