@@ -245,6 +245,37 @@ test("Sentinels and replicas start from their commands, and from Bitnami's varia
   assert.match(await redis(replica, 'role'), /^slave 127.0.0.1 7000/);
 });
 
+test(
+  "a pod of Opstree's operator serves no data by itself, unless it is meant to be the only one",
+  { skip },
+  async () => {
+    await using docker = new Docker(store);
+    for (const [variables, reply] of [
+      [[], /^MASTERDOWN .*KVRAFT_REPLICAS/],
+      [['--env=KVRAFT_REPLICAS=0'], /^1$/],
+    ] as const) {
+      const pod = await docker.run('--env=SETUP_MODE=replication', ...variables, IMAGE, '--port', '6379');
+      await pod.logs(/Ready to accept/);
+      assert.match(await redis(pod, 'incr orders'), reply);
+    }
+  },
+);
+
+test('grep takes \\d for a digit, as in the Alpine images', { skip }, async () => {
+  await using docker = new Docker(store);
+  const shell = await docker.run(IMAGE, 'sleep', 'infinity');
+  await shell.until('runs', async () => (await shell.exec(['true'])).code === 0);
+  const lines = Buffer.from('pod-12\npod-d\npod-\\d\n');
+  for (const [args, match] of [
+    [String.raw`-E ^[[:alpha:]]+-\d{2}$`, 'pod-12'],
+    [String.raw`-e \d`, 'pod-12'],
+    [String.raw`-F \d`, String.raw`pod-\d`],
+    [String.raw`\\d`, String.raw`pod-\d`],
+    [String.raw`pod-[\d]$`, 'pod-d'],
+  ] as const)
+    assert.equal(succeeded(await shell.exec(['grep', ...args.split(' ')], [], lines)), `${match}\n`, args);
+});
+
 test("redis-cli has the option -t and Valkey's URIs", { skip }, async () => {
   await using docker = new Docker(store);
   const server = await serve(docker, [IMAGE]);

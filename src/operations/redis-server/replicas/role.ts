@@ -15,6 +15,8 @@ import { askMembers, surveyMembers } from './survey.ts';
 
 const DETACH = "to make it a separate copy, run kvraft detach in this server's container or directory";
 
+const RECOVER = "if they are gone for good, run kvraft recover in this server's container or directory";
+
 const UNDECIDED =
   `this replica has restarted without replicaof, but its writes would still reach its cluster: ${DETACH}; to keep it a replica, ` +
   'restore that directive; to make it the primary, send FAILOVER TO with its address to the master, or if that is gone, REPLICAOF NO ONE to this server';
@@ -44,6 +46,8 @@ export class ServerRole implements Role {
   readonly #parts: RoleParts;
   readonly #member: LocalMember;
   #hasHadLeader = false;
+  /** Whether its role has changed since the start. */
+  #hasNewRole = false;
   /** A Sentinel would turn a second master back into a replica, so under Sentinels an undecided server is one. */
   #hasSeenSentinels = false;
   /** As of the last tick. */
@@ -56,7 +60,8 @@ export class ServerRole implements Role {
     this.settings = parts.translation.replication;
     if (this.isUndecided) return;
     const { replicaof = '', told } = this.#member.record;
-    if (replicaof !== this.settings.replicaof)
+    const isUndone = told?.primary != null && this.settings.primary === null;
+    if (replicaof !== this.settings.replicaof || isUndone)
       this.#member.remember({ replicaof: this.settings.replicaof || undefined, told: undefined });
     else if (told !== undefined)
       reportToldRole(this.#member.record, this.settings, this.#member.parts.logger);
@@ -92,8 +97,10 @@ export class ServerRole implements Role {
   get expectedMaster(): number | null {
     if (!this.#isStarting) return null;
     const { follows } = this;
-    if (this.settings.primary === null) return this.#member.record.serverId;
-    return follows !== null && this.#member.local.connected.includes(follows) ? follows : null;
+    if (follows !== null && this.#member.local.connected.includes(follows)) return follows;
+    // Redis forgets REPLICAOF at a restart. Operators repeat it, with the new address, only for a server that calls itself a master.
+    const wouldBeMaster = this.settings.replicaof === '' && !this.#hasNewRole;
+    return this.settings.primary === null || wouldBeMaster ? this.#member.record.serverId : null;
   }
 
   /** Whether it is a member that has had no leader since its start. */
@@ -172,7 +179,10 @@ export class ServerRole implements Role {
     if ((!this.isPrimary || this.#isDemoted) && !isBySentinel) await this.#checkNoMaster();
     // The operator that sends this then sends this server's address to the other voters.
     const isFirstVoter = this.#isStarting && member.local.electorates.flat().includes(serverId);
-    if (!isFirstVoter) await this.#change({ kind: 'transfer', server: serverId });
+    if (!isFirstVoter)
+      await this.#change({ kind: 'transfer', server: serverId }).catch((error: unknown) => {
+        throw member.local.hasLeader === true ? error : invalid(`${messageOf(error)}; ${RECOVER}`);
+      });
     // Under Sentinels, the leadership alone makes a master.
     if (!isBySentinel) this.#become(null);
   }
@@ -208,6 +218,10 @@ export class ServerRole implements Role {
       throw invalid('this server does not have the data of its cluster yet: run kvraft status');
     if (source.hasChangedFiles)
       throw invalid("Redis has changed this server's files: run kvraft settle first");
+    if (this.isPrimary && this.#isDemoted)
+      throw invalid(
+        "this server has no replicaof, so that of the others leads here: change theirs, and send it REPLICAOF with the master's address first",
+      );
     if (
       members.length > 1 &&
       (this.isPrimary || electorates.some((voters) => voters.join() === String(serverId)))
@@ -250,6 +264,7 @@ export class ServerRole implements Role {
     this.settings.primary = primary;
     if (isLasting) member.remember(roleFields(this.settings));
     if (!isChange) return;
+    this.#hasNewRole = true;
     this.#parts.source.contacts.forgetPrimary();
     // Until it has met a member there, even a writable replica refuses writes.
     if (primary !== null && serverId !== null)

@@ -61,6 +61,7 @@ export function decideVotes(
     replacement(voters, candidate ?? spares[0], leader) ??
     promotion(voters, spares, wanted) ??
     demotion(voters, leader, witnessing, replicasMin) ??
+    abdication(voters, leader) ??
     exchange(voters, candidate, leader) ??
     (hasQuorum(voters) ? removal(members) : null)
   );
@@ -81,6 +82,15 @@ function replacement(
   if (leaving.member === leader && successors.length > 0)
     return { kind: 'hand-over', successors: successors.map(({ member }) => member) };
   return { kind: 'change', steps: [step('add-voter', spare), step('add-learner', leaving)] };
+}
+
+/** A voter that must not vote keeps its vote for lack of a spare, and so can win an election. */
+function abdication(voters: readonly ObservedMember[], leader: MemberId): VoteDecision | null {
+  const isUnwilling = voters.some((each) => each.member === leader && each.isManaged && !each.isEligible);
+  const successors = voters.filter(({ isEligible, isReady }) => isEligible && isReady);
+  return isUnwilling && successors.length > 0
+    ? { kind: 'hand-over', successors: successors.map(({ member }) => member) }
+    : null;
 }
 
 /** A sole voter gives up its own vote. */
@@ -109,7 +119,7 @@ function promotion(
   return { kind: 'change', steps: promoted.map((spare) => step('add-voter', spare)) };
 }
 
-/** One of two voters gives up the vote that it has because of the witnesses: when it stops, or when they are gone. */
+/** One of two voters gives up its vote if nothing asks for two, or with witnesses when it stops. */
 function demotion(
   voters: readonly ObservedMember[],
   leader: MemberId,
@@ -118,11 +128,12 @@ function demotion(
 ): VoteDecision | null {
   const own = voters.find(({ member }) => member === leader);
   const other = voters.find(({ member }) => member !== leader);
-  if (witnessing === 'none' || voters.length !== 2 || own === undefined || other?.isReady !== true)
-    return null;
+  const isSurplus = voterCount(2, replicasMin, witnessing === 'present') === 1;
+  if (witnessing === 'none' && !isSurplus) return null;
+  if (voters.length !== 2 || own === undefined || other?.isReady !== true) return null;
   if (!own.isManaged || !other.isManaged) return null;
   if (!own.isEligible && other.isEligible) return { kind: 'hand-over', successors: [other.member] };
-  const isLeaving = (own.isEligible && !other.isEligible) || (witnessing === 'gone' && replicasMin === 0);
+  const isLeaving = (own.isEligible && !other.isEligible) || isSurplus;
   return isLeaving ? { kind: 'change', steps: [step('add-learner', other)] } : null;
 }
 
