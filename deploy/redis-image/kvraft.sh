@@ -5,6 +5,9 @@ set -eu
 # Process 1 gets only the signals that it handles.
 trap 'exit 143' TERM INT
 
+# As in Redis's image, the other users of the host cannot read the dumps in a bind mount. A umask of the container's own stays.
+[ "$(umask)" != 0022 ] || umask 0077
+
 kvraft=$(dirname "$(readlink -f "$0")")/../../bin/kvraft.js
 init=
 # tini starts after the change of user, because root cannot signal the server without the capability KILL.
