@@ -71,8 +71,6 @@ export class Contacts {
         : [],
     );
     this.#suggest();
-    const source = targets.find(({ isPrimary }) => isPrimary)?.expected;
-    if (source !== undefined && isMissing(own, source)) this.#member.isMeetingOutdated = true;
     for (const target of targets) {
       const key = keyOf(target);
       const dueMs = this.#dueMs.get(key) ?? nowMs;
@@ -127,8 +125,7 @@ export class Contacts {
     if (primary === null) return others;
     const met = record.met?.address === addressText(primary) ? record.met.serverId : undefined;
     const expected = named.find(isPrimary)?.expected ?? met;
-    const isCurrent = this.isConfirmed && !this.#member.isMeetingOutdated;
-    const isSettled = isCurrent && own.hasChangedFiles !== true && expected !== undefined;
+    const isSettled = this.isConfirmed && own.hasChangedFiles !== true && expected !== undefined;
     return isSettled && (expected === own.serverId || !isMissing(own, expected))
       ? others
       : [{ expected, isPrimary: true, ...primary }, ...others];
@@ -196,7 +193,6 @@ export class Contacts {
     this.isConfirmed = true;
     member.remember({ met: { address: addressText(target), serverId: other.standing.serverId } });
     member.hasMetPrimary = other.settings.isPrimary;
-    member.isMeetingOutdated = false;
   }
 
   #learn(addresses: readonly ServerAt[]): void {

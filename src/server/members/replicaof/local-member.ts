@@ -76,8 +76,6 @@ export class LocalMember {
   isStopping = false;
   /** Whether the server at its `replicaof` address has no `replicaof` itself. */
   hasMetPrimary = false;
-  /** Whether that server has been missing since, so that it can have restarted with another role. */
-  isMeetingOutdated = false;
   #host: string | null;
 
   constructor(parts: MemberParts) {
@@ -162,23 +160,8 @@ export class LocalMember {
   entryAs(server: number, isNew: boolean): Enlistment {
     const { canVote, replicasMin } = this.parts.config;
     // Until it is a member, a server can start over, which would lose its vote.
-    const copy = !canVote || this.isStopping || this.record.stage !== 'member' || this.#returnsVote;
+    const copy = !canVote || this.isStopping || this.record.stage !== 'member';
     return { kind: 'enlist', server, place: this.endpoints, copy, replicasMin, isNew };
-  }
-
-  /** After a recovery, a replica has the only vote. The primary is the server that the operator protects, so it gets that back. */
-  get #returnsVote(): boolean {
-    const { electorates, members, connected, hasWitnesses } = this.parts.server.local();
-    const { serverId, met } = this.record;
-    const isAlone = electorates[0]?.join() === String(serverId) && members.length === 2;
-    return (
-      isAlone &&
-      hasWitnesses !== true &&
-      this.hasMetPrimary &&
-      !this.isMeetingOutdated &&
-      met !== undefined &&
-      connected.includes(met.serverId)
-    );
   }
 
   /** Makes one attempt to bring its entry in the cluster up to date. Returns whether it is. */
