@@ -139,7 +139,6 @@ export class Takeover {
       if (node.role === 'leader') return this.#record(nowMs);
     }
     this.#change = this.#completeMs = null;
-    if (this.#witnessing === 'gone') this.#witnessing = 'none';
   }
 
   get #partner(): MemberId | null {
@@ -226,14 +225,11 @@ export class Takeover {
     const isGrowth = current.ids.length > 0 && wanted.length > current.ids.length;
     const delayMs = RECORD_AFTER_MS[isUseful && wanted.length === 0 ? 'none' : isGrowth ? 'more' : 'some'];
     const ids = nowMs - (this.#change?.sinceMs ?? nowMs) >= delayMs ? wanted : current.ids;
-    this.#witnessing = current.ids.length === 0 ? 'none' : ids.length === 0 ? 'gone' : 'present';
-    // The second vote goes before the witnesses do, because the next leader would not know that it was theirs.
-    const awaitsDemotion =
-      isUseful && ids.length === 0 && voters.length === 2 && addressBook.replicasMin === 0;
+    this.#witnessing = current.ids.length > 0 ? 'present' : wanted.length > 0 ? 'heard' : 'none';
     // A new record would void the grants that this server is collecting.
     const isBusy = this.#trouble !== null || votersOutgoing.length > 0 || recorder.isInFlight;
     // Until then, an earlier leader's record can follow the applied one.
-    if (awaitsDemotion || isBusy || node.termAt(node.appliedIndex) !== node.term) return;
+    if (isBusy || node.termAt(node.appliedIndex) !== node.term) return;
     const next = nextSet(current, ids, node.id, grants);
     if (next === null) return;
     recorder.write({}, next);

@@ -107,10 +107,12 @@ test('witnesses give a single replica a vote, until one of the two stops or the 
     ['V:copy V', 'present', 'hand-over 1'],
     ['V:copy V:copy', 'present', ''],
     ['V V:copy', 'none', '', 1],
-    ['V S', 'gone', ''],
-    ['V V', 'gone', 'add-learner 1'],
-    ['V V', 'gone', '', 1],
-    ['V V:fixed', 'gone', ''],
+    ['V S', 'none', ''],
+    ['V S', 'heard', ''],
+    ['V V', 'heard', ''],
+    ['V V', 'none', 'add-learner 1'],
+    ['V V', 'none', '', 1],
+    ['V V:fixed', 'none', ''],
   ] as const)
     assert.equal(decide(cluster, replicasMin, null, witnessing), decision, `${cluster} with ${witnessing}`);
 });

@@ -22,8 +22,8 @@ export interface ObservedMember {
   readonly at: ServerEndpoints | null;
 }
 
-/** Whether witnesses can let one of two voters continue alone. They are `gone` if they are recorded, but no longer in contact. */
-export type Witnessing = 'none' | 'present' | 'gone';
+/** Whether witnesses can let one of two voters continue alone. They are `heard` if they are in contact, but not recorded yet. */
+export type Witnessing = 'none' | 'heard' | 'present';
 
 export type VoteDecision =
   | { readonly kind: 'change'; readonly steps: readonly ConfChangeStep[] }
@@ -128,7 +128,7 @@ function demotion(
 ): VoteDecision | null {
   const own = voters.find(({ member }) => member === leader);
   const other = voters.find(({ member }) => member !== leader);
-  const isSurplus = voterCount(2, replicasMin, witnessing === 'present') === 1;
+  const isSurplus = voterCount(2, replicasMin, witnessing !== 'none') === 1;
   if (witnessing === 'none' && !isSurplus) return null;
   if (voters.length !== 2 || own === undefined || other?.isReady !== true) return null;
   if (!own.isManaged || !other.isManaged) return null;

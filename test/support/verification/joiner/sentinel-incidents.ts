@@ -55,8 +55,8 @@ async function untilTolerant({ world, containers }: Operator): Promise<void> {
     ) === '' &&
     [...replies.values()].every(({ witnesses }) => witnesses?.usable === sentinels.length);
   let count = 0;
-  // The replies can be from before the last change.
-  if (!(await world.until(() => (count = sentinels.every(isTolerant) ? count + 1 : 0) > 6, 20_000)))
+  // The replies can be from before the last change, and a Sentinel that has ended or changed its id counts for three seconds more.
+  if (!(await world.until(() => (count = sentinels.every(isTolerant) ? count + 1 : 0) > 16, 20_000)))
     throw new SimFailure('the Sentinels never allow a failover');
 }
 
@@ -94,8 +94,6 @@ export const SENTINEL_INCIDENTS = {
     async run(operator) {
       await untilTolerant(operator);
       for (const sentinel of operator.world.sentinels) recreate(sentinel);
-      // The earlier ones count as running for three seconds.
-      await operator.world.pass(3_000);
       await failOver(operator);
     },
   },
