@@ -281,6 +281,10 @@ function transfer(server: number, { node, addressBook, prefer }: ChangeOptions):
     return notYet(`server ${server} needs a vote first, and must have caught up for that`);
   }
   if (successor === undefined) return refused(`server ${server} is not a voter and cannot become the leader`);
+  if (isManaged && entry.copy === true)
+    return refused(
+      `server ${server} cannot become the leader, because it has replica-priority 0 or is stopping`,
+    );
   const peer = node.progress().find(({ member }) => member === successor);
   if (peer?.recentActive !== true) return notYet(`server ${server} is not responding to the leader`);
   // Writes wait until the successor has the whole log, and these servers ask by themselves.

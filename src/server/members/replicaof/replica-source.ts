@@ -401,9 +401,10 @@ export class ReplicaSource implements Source {
   }
 
   /** Sentinels and clients look for the leader, so that must be a server which serves. The next one may refuse too, and passes it on. */
-  #handOver({ electorates: [voters = []], connected, serverId }: Local): void {
+  #handOver({ electorates: [voters = []], connected, entries, serverId }: Local): void {
     const { clock, network } = this.#parts;
-    const others = voters.filter((id) => connected.includes(id)).sort((a, b) => a - b);
+    const canLead = (id: number): boolean => !entries.some((each) => each.id === id && each.copy === true);
+    const others = voters.filter((id) => connected.includes(id) && canLead(id)).sort((a, b) => a - b);
     const server = others.find((id) => id > serverId) ?? others[0];
     if (server === undefined || clock.monotonicMs() < this.#handOverMs) return;
     this.#handOverMs = clock.monotonicMs() + HAND_OVER_EVERY_MS;
