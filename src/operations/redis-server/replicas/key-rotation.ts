@@ -31,17 +31,6 @@ const LOGIN_EVERY_MS = 1_000;
 
 const isRefusal = (error: unknown): boolean => error instanceof KvraftError && !error.retryable;
 
-type Responses = ReadonlyMap<number, { readonly settings?: SettingsReport | null } | null>;
-
-/** A rotation would shut out a running member that does not take part in it. */
-function checkParticipants(responses: Responses): void {
-  for (const [id, response] of responses)
-    if (response?.settings === null)
-      throw invalid(
-        `server ${id} is starting, or has been installed with a configuration of its own: complete that, and run kvraft secret rotate if it was an adoption`,
-      );
-}
-
 /** Identifies each password with which a server could join now. */
 export function passwordsToJoin(access: AccessView, replicaUsers: readonly string[]): string[] {
   return [...access.users].flatMap(([name, { password, isOff }]) =>
@@ -127,7 +116,7 @@ export class KeyRotation {
   /** A follower catches up. But a recovery or a restore can have left a leader without the state in which its keys were created. */
   async #replaceLostKeys(): Promise<void> {
     const { isLeader, hasPendingEntries } = this.#member.local;
-    if (isLeader && !hasPendingEntries) await this.#begin(true);
+    if (isLeader && !hasPendingEntries) await this.#begin(true, "the cluster lacks this server's token");
   }
 
   #dropEarlier(): void {
@@ -180,15 +169,15 @@ export class KeyRotation {
     return false;
   }
 
-  async #begin(isOverdue: boolean): Promise<void> {
+  async #begin(isOverdue: boolean, cause = 'a password has been removed'): Promise<void> {
     const { server, keys, isPrimary } = this.#parts;
     const { host, logPort: port } = this.#member.endpoints;
     if (!isPrimary() && !(isOverdue && this.#mayLogIn() && (await this.#logsIn({ host, port })))) return;
-    this.#hear(await this.#askSettings());
+    await this.#survey();
     const token = tokenAfter([keys.id, newestKeyId(server.access)].sort().at(-1) ?? '');
     await this.#parts.withAccess((access) => access.addToken(OPERATOR, token));
     keys.add({ token: `${token.text}\n`, secret: '' });
-    this.#member.parts.logger.info({}, 'replacing the cluster secret and the token');
+    this.#member.parts.logger.info({}, `${cause}: replacing the cluster secret and the token`);
   }
 
   /** A login on its own port shows whether the cluster still accepts its `masterauth`. */
@@ -259,6 +248,12 @@ export class KeyRotation {
       const message = `the removed password stays valid for members, because a quorum needs servers that lack the new one (${lacking.join(', ')}): correct their masterauth within a minute, or they will be removed`;
       return waitedMs < FETCH_MS ? undefined : logger.failed('key-rotation', message);
     }
+    // A leader without the keys could be left as the only voter, which cannot be removed.
+    if (
+      this.#member.parts.config.canVote &&
+      [...reports].some(([other, report]) => report?.isLeader === true && !hasKeys(other))
+    )
+      return void (await askLeader({ kind: 'transfer', server: serverId }, [network.askSelf]));
     // Those that are running must help to commit the removal of those that are down.
     const victim = lacking.find((voter) => reports.get(voter) === null) ?? lacking[0];
     assert(victim !== undefined, 'a voter lacks the keys');
@@ -266,20 +261,19 @@ export class KeyRotation {
     await askLeader({ kind: 'remove', server: victim }, [network.askSelf]);
   }
 
-  /** A replica of a replica learns only here that its primary has a fixed secret. */
-  #hear(responses: Responses): void {
-    checkParticipants(responses);
-    for (const response of responses.values()) if (response?.settings) this.notePrimary(response.settings);
-  }
-
-  #askSettings(): Promise<Responses> {
-    return askMembers(this.#member, 'redis-settings');
-  }
-
-  /** The map has null for a member that does not respond. */
+  /** Notes a primary's fixed secret, and throws while a running member takes no part. The map has null for one that does not respond. */
   async #survey(): Promise<Map<number, SettingsReport | null>> {
-    const responses = await this.#askSettings();
-    this.#hear(responses);
+    const responses = await askMembers<{ readonly settings?: SettingsReport | null }>(
+      this.#member,
+      'redis-settings',
+    );
+    for (const [id, response] of responses) {
+      if (response?.settings === null)
+        throw invalid(
+          `server ${id} is starting, or has been installed with a configuration of its own: complete that, and run kvraft secret rotate if it was an adoption`,
+        );
+      if (response?.settings !== undefined) this.notePrimary(response.settings);
+    }
     return new Map(Array.from(responses, ([id, response]) => [id, response?.settings ?? null]));
   }
 
