@@ -228,7 +228,8 @@ export class ReplicaSet implements Replication {
     };
     // Waiting would not help, and the probes of some charts accept any reply, so a rollout would leave one copy of the data unnoticed.
     this.#source.contacts.onDenied = (reason) => {
-      if (this.#source.member.record.stage === 'waiting')
+      // A restart would undo a REPLICAOF command, and make the server a second master.
+      if (this.#source.member.record.stage === 'waiting' && this.role.settings.replicaof !== '')
         this.#parts.onFatal(misconfigured(`cannot join the primary: ${reason}`));
     };
     repeat(ROTATION_EVERY_MS, () => this.#rotation.tick().then(() => false));
