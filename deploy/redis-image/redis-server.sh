@@ -56,7 +56,7 @@ esac
 # That operator starts every pod as a master, and sends SLAVEOF only while it runs and all pods are ready. Until then, a pod that has
 # lost its volume, or has the files of a replica, would be a second master.
 if [ "${SETUP_MODE-}" = replication ] && [ -z "${KVRAFT_REPLICAS-}" ]; then
-  note "a single server serves no data until Opstree's operator links it to another: with clusterSize 1, set KVRAFT_REPLICAS=0"
+  [ -e kvraft ] || note "a single server serves no data until Opstree's operator links it to another: with clusterSize 1, set KVRAFT_REPLICAS=0"
   export KVRAFT_REPLICAS=1
 fi
 

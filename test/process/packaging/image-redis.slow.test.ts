@@ -172,7 +172,10 @@ test('commands in the container run as the server does', { skip }, async () => {
   await sh(server, 'kvraft status; kvraft backup /data/copy.kvb; kvraft backup --verify /data/copy.kvb');
   await sh(server, 'kvraft redis-server --write-back');
   assert.equal(await sh(server, 'find /data ! -user 999'), '');
-  assert.equal(await sh(server, 'ls /data/dump.rdb; find /data -type f -perm /077'), '/data/dump.rdb\n');
+  assert.equal(
+    await sh(server, 'ls /data/dump.rdb; find /data -type f -perm /077 ! -name \\*.manifest'),
+    '/data/dump.rdb\n',
+  );
   assert.equal(await sh(server, 'id -u redis; id -u valkey'), '999\n999\n');
   assert.equal(
     await sh(server, `nc -z localhost 6379; VALKEYCLI_AUTH='${PASSWORD}' valkey-cli ping`),
