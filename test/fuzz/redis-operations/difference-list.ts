@@ -100,9 +100,7 @@ export class DifferenceList {
   /** The items of the list in the manual. */
   get markdown(): string[] {
     return Object.entries(this.#entries).map(([title, { text, costs = {} }]) => {
-      const reasons = Object.entries(costs).map(
-        ([cost, reason]) => `The reason to accept _${cost}_: ${reason}.`,
-      );
+      const reasons = Object.values(costs).map((reason) => `Reason: ${reason}.`);
       return [`- **${title}.** ${text}`, ...reasons].join(' ');
     });
   }
