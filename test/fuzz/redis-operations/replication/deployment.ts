@@ -32,7 +32,7 @@ export interface Instance {
   readonly side: Side;
   /** The port at which the others reach it, which is its TLS port if it has one. */
   readonly port: number;
-  /** Its `replicaof`, or the server that a Sentinel is told to monitor. */
+  /** Its `replicaof`, or the server that a Sentinel monitors. */
   follows: Instance | null;
   /** The passwords that it accepts from replicas and Sentinels. */
   passwords: readonly string[];
@@ -212,7 +212,7 @@ export class Deployment {
 
   nameAt(port: string | undefined): string {
     const server = this.#serverAt(port);
-    return server === undefined ? 'nobody' : this.nameOf(server);
+    return server === undefined ? 'no server' : this.nameOf(server);
   }
 
   async #replicationOf(server: Instance): Promise<Fields> {

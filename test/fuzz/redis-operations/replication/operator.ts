@@ -194,12 +194,12 @@ export class Operator {
   async #compareWrite(step: string, name: string, readers: readonly string[]): Promise<void> {
     const { valkey, kvraft } = this.pair;
     const subject = this.#subjectOf(step, name);
-    const write = async (deployment: Deployment, witnesses: readonly string[]) => {
+    const write = async (deployment: Deployment, observers: readonly string[]) => {
       const key = `key:${++this.#writes}`;
       const command = WRITES[this.#writes % WRITES.length]!.replace('<key>', key);
       const success = successOf(await deployment.ask(deployment.get(name), command));
       if (deployment === valkey) await this.settle();
-      const holders = await this.#holders(deployment, witnesses, `EXISTS ${key}`, ':1');
+      const holders = await this.#holders(deployment, observers, `EXISTS ${key}`, ':1');
       return { key, success, holders, outcome: [success, ...holders].join(' ').replace(' ', ' at ') };
     };
     const expected = (await write(valkey, this.existing('ABC'))).outcome;
