@@ -1,9 +1,9 @@
 /** Estimates the disk space of a first load, during which each entry exists twice (docs/adr/0084-the-first-state-is-built-directly.md). */
 import { statfsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { freeBlockBytes } from '../../common/free-space.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import type { RedisInfo } from '../../migration/redis/redis-info.ts';
-import { freeBlockBytes } from '../../replication/wal/free-space.ts';
 import { refused } from '../refused.ts';
 import type { Translation } from './translate.ts';
 

@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import { constants } from 'node:os';
 import { KvraftError, messageOf } from '../../common/errors.ts';
-import { freeBytes } from '../wal/free-space.ts';
+import { freeBytes } from '../../common/free-space.ts';
 import { diskError } from './backend.ts';
 import type { WriterFailure } from './lmdb-messages.ts';
 

@@ -6,8 +6,8 @@ import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { remainder } from '../../base/remainder.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { DIRECTORIES_ARE_SYNCED, syncDirectory } from '../../base/sync-directory.ts';
+import { freeBytes } from '../../common/free-space.ts';
 import { BLOCK_BYTES } from './format.ts';
-import { freeBytes } from './free-space.ts';
 import type { Done, FileReader, Vfs, VfsFile, VfsDirectory } from './vfs.ts';
 
 /** A new segment is zeroed in chunks of this size, which is small enough not to delay the log's syncs. */

@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { memoryUsage } from '../../base/memory-usage.ts';
 import { Shared } from '../../base/shared.ts';
-import { freeBlockBytes, freeBytes } from '../../replication/wal/free-space.ts';
+import { freeBlockBytes, freeBytes } from '../../common/free-space.ts';
 import { askAll } from '../peers/admin-client.ts';
 import { findProblems } from '../problems/problems.ts';
 import type { DiskUse, ServerParts, Usage } from '../status/parts.ts';

@@ -3,7 +3,7 @@ import { lstat, readdir, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { ServerDisk } from '../../api/http/usage.ts';
-import { freeBytes } from '../../replication/wal/free-space.ts';
+import { freeBytes } from '../../common/free-space.ts';
 import type { ServerParts } from '../status/parts.ts';
 
 export interface DiskParts extends Pick<ServerParts, 'store' | 'machine' | 'wal'> {

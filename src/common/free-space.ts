@@ -1,6 +1,6 @@
 import type { StatsFs } from 'node:fs';
-import { assert } from '../../base/assert.ts';
-import { memoryLeftForFiles } from '../../common/memory-files.ts';
+import { assert } from '../base/assert.ts';
+import { memoryLeftForFiles } from './memory-files.ts';
 
 /** Returns the bytes available to this process in a file system, or Infinity if that is unknown. */
 export const freeBytes = (space: StatsFs): number =>
