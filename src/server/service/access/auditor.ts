@@ -5,7 +5,7 @@ import type { AccessChange, KeyRange } from '../../../api/access-change.ts';
 import { rowOf } from '../../../api/operations.ts';
 import { isKeyOp, type Op } from '../../../api/ops.ts';
 import type { KeyAccess, RedisRequest } from '../../../api/redis/request.ts';
-import { namedKeys, type NamedKey } from '../../../state/redis/table.ts';
+import { namedKeys, rowOf as redisRowOf, type NamedKey } from '../../../state/redis/table.ts';
 import { oneKey, onlyKeyOf, type TransactionRequest } from '../../../api/transaction.ts';
 import type { AccessRequest } from '../requests.ts';
 import type { Audit } from './audit.ts';
@@ -131,6 +131,9 @@ export class Auditor {
   #recordRedis(sender: Sender, request: RedisRequest, allowed: boolean): void {
     for (const named of namedKeys(request, this.#databases()))
       if (this.#concerns(named)) this.#add(sender, named.command.name, named.key, allowed);
+    // The code of a library can write any key for its callers.
+    for (const row of this.#audit.concerns('write', null) ? request.commands.map(redisRowOf) : [])
+      if (row?.flags.has('libraries') === true) this.#add(sender, row.name, '', allowed);
   }
 
   #concerns({
