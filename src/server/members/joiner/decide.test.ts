@@ -149,7 +149,8 @@ const ROWS: Record<string, Row[]> = {
     ['is joining, has a state, and is expected', { stage: 'joining' }, [leader({ entries: [{ id: 1, at: null }] })], 'stay'],
     ['is joining, and expected at its address', JOINING, [leader({ ...WITH_IT, entries: [{ id: 1, at: endpointsOf(1) }] })], 'stay'],
     ['is joining, but its id has another address', JOINING, [leader({ ...WITH_IT, entries: [{ id: 1, at: endpointsOf(2) }] })], 'rebuild unused'],
-    ['is joining the successor of the cluster that its source waits for', { ...JOINING, isUnused: true, replaces: ['old'] }, [source({ stage: 'waiting', isUnused: true, invitedTo: 'old' })], 'stay'],
+    ['belongs to the successor of the cluster that its source waits for', { isUnused: true, replaces: ['old'] }, [source({ stage: 'waiting', isUnused: true, invitedTo: 'old' })], 'stay'],
+    ['is joining, while its source waits for another cluster', { ...JOINING, isUnused: true }, [source({ stage: 'waiting', isUnused: true, invitedTo: 'gone' })], 'stay'],
     ['is joining, and forgotten', { appliedIndex: 0 }, [leader()], 'rebuild unused'],
   ],
   'a survivor': [

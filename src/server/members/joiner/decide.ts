@@ -108,9 +108,12 @@ function withoutData(own: Local, answers: readonly Answer[], { rejoins }: Permis
 /** A server that has never held a key goes wherever its source leads. */
 function whenUnused(own: Local, strangers: readonly Answer[], { followsOnly }: Permissions): Decision | null {
   if (!isEmpty(own)) return null;
+  // The cluster that a source waits for can be gone, so a server that has been admitted first tries to complete its join.
   const leads = (other: Answer): boolean =>
     hasCluster(other) ||
-    (other.invitedTo !== undefined && ![own.clusterId, ...own.replaces].includes(other.invitedTo));
+    (own.stage !== 'joining' &&
+      other.invitedTo !== undefined &&
+      ![own.clusterId, ...own.replaces].includes(other.invitedTo));
   const successor = strangers.find((each) => (each.isSource && leads(each)) || replaces(each, own.clusterId));
   const isMisplaced = own.stage === 'alone' && followsOnly === true;
   return successor !== undefined || isMisplaced ? rebuild('unused', successor) : null;
