@@ -19,10 +19,22 @@ interface Scene {
   readonly isRefused?: boolean;
   readonly release?: number;
   readonly isLeader?: boolean;
+  /** It also has the token before the newest, and cannot vote. */
+  readonly isFinishingSpare?: boolean;
 }
 
-/** Runs one tick of a primary. Returns the servers that it has asked for keys, and the failures that it has logged. */
-async function tick({ keyId, newest, others, isRevoked, isRefused, isLeader, release = RELEASE }: Scene) {
+/** Runs one tick of a primary, and for a finishing spare another after a minute. Returns the servers that it has asked for keys, and the failures that it has logged. */
+async function tick({
+  keyId,
+  newest,
+  others,
+  isRevoked,
+  isRefused,
+  isLeader,
+  isFinishingSpare,
+  release = RELEASE,
+}: Scene) {
+  let nowMs = 0;
   const record = { stage: 'member', keyPasswords: { keyId, passwords: isRevoked ? ['removed'] : [] } };
   const asked: number[] = [];
   const failures: string[] = [];
@@ -38,16 +50,19 @@ async function tick({ keyId, newest, others, isRevoked, isRefused, isLeader, rel
       release,
       access: {
         ...{ isOn: true, version: 1, permissionsOf: () => null },
-        users: new Map([[OPERATOR, { isOff: true, tokens: { [newest]: {} } }]]),
+        users: new Map([
+          [OPERATOR, { isOff: true, tokens: { [newest]: {}, ...(isFinishingSpare && { [FIRST]: {} }) } }],
+        ]),
       },
     },
     member: {
       record,
-      local: { serverId: 0, clusterId: 'own', hasLeader: true, isLeader, entries },
+      local: { serverId: 0, clusterId: 'own', hasLeader: true, isLeader, entries, electorates: [[1]] },
       endpoints: { host: 'localhost', logPort: 0 },
       remember: (fields: object) => Object.assign(record, fields),
       parts: {
-        clock: { monotonicMs: () => 0 },
+        clock: { monotonicMs: () => nowMs },
+        config: { canVote: false },
         network: { connect, askPeer },
         logger: { failed: (_task: string, message: string) => failures.push(message), succeeded() {} },
       },
@@ -57,6 +72,10 @@ async function tick({ keyId, newest, others, isRevoked, isRefused, isLeader, rel
     ...{ replicaUsers: [], isPrimary: () => true, hasFixedSecret: false },
   } as unknown as KeyRotationParts);
   await rotation.tick();
+  if (isFinishingSpare) {
+    nowMs += 60_000;
+    await rotation.tick();
+  }
   return { asked, failure: failures.join(), report: rotation.report, record };
 }
 
@@ -92,6 +111,11 @@ test('a member learns of the fixed secret of a primary that is not at its replic
     others: [{ isPrimary: true, keys: { id: SECOND, isFixed: true } }],
   });
   assert.partialDeepStrictEqual(record, { hasFixedSecret: true });
+});
+
+test('a server that cannot lead removes no voter while the leader lacks the keys', async () => {
+  const scene = { keyId: SECOND, newest: SECOND, isFinishingSpare: true, others: [{ isLeader: true }] };
+  assert.match((await tick(scene)).failure, /correct masterauth on a server that can vote$/);
 });
 
 test('a rotation that cannot begin reports why', async () => {

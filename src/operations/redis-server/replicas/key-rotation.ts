@@ -226,7 +226,7 @@ export class KeyRotation {
 
   async #finish(): Promise<void> {
     const { server, keys } = this.#parts;
-    const { network, logger } = this.#member.parts;
+    const { network, logger, config } = this.#member.parts;
     const { id } = keys;
     const waitedMs = this.#waitedMs(`finish ${id}`);
     const reports = await this.#survey();
@@ -249,11 +249,13 @@ export class KeyRotation {
       return waitedMs < FETCH_MS ? undefined : logger.failed('key-rotation', message);
     }
     // A leader without the keys could be left as the only voter, which cannot be removed.
-    if (
-      this.#member.parts.config.canVote &&
-      [...reports].some(([other, report]) => report?.isLeader === true && !hasKeys(other))
-    )
+    if ([...reports].some(([other, report]) => report?.isLeader === true && !hasKeys(other))) {
+      if (!config.canVote)
+        throw invalid(
+          'the removed password stays valid for members, because the leader lacks the new one: correct masterauth on a server that can vote',
+        );
       return void (await askLeader({ kind: 'transfer', server: serverId }, [network.askSelf]));
+    }
     // Those that are running must help to commit the removal of those that are down.
     const victim = lacking.find((voter) => reports.get(voter) === null) ?? lacking[0];
     assert(victim !== undefined, 'a voter lacks the keys');
