@@ -429,12 +429,10 @@ export class ReplicaSource implements Source {
     if (clock.monotonicMs() - this.#ledMs <= OUTAGE_MS || this.isRefusing) return;
     // Its cluster can be gone. A placeholder says why it cannot join, and an operator can then give that cluster up.
     if (stage === 'joining' && isEmpty(own)) {
-      if (
-        this.#joiner
-          .answers(own)
-          .some(({ answer }) => answer.clusterId === own.clusterId && answer.hasLeader === true)
-      )
-        return;
+      // A voter has had data, so this is a copy from before its first start, which the others do not accept.
+      const expectsIt = ({ clusterId, hasLeader, electorates = [] }: Answer): boolean =>
+        clusterId === own.clusterId && hasLeader === true && !electorates.flat().includes(serverId);
+      if (this.#joiner.answers(own).some(({ answer }) => expectsIt(answer))) return;
       return this.member.restart(() => {
         if (isEmpty(server.local())) volume.updateMember({ stage: 'waiting' });
       });
