@@ -61,6 +61,7 @@ const leader = (fields: View = {}, history: Answer['timeline'] = timeline(20)) =
   fellow(0, { timeline: history, ...view(fields) });
 
 const JOINING = { stage: 'joining', appliedIndex: 0, at: endpointsOf(1) } as const;
+const STALLED = { ...JOINING, isUnused: true, isOutageLasting: true } as const;
 const WITH_IT = { members: [0, 1, 2], voters: [0, 1, 2] };
 const follower = (appliedIndex: number) =>
   fellow(2, {
@@ -151,6 +152,10 @@ const ROWS: Record<string, Row[]> = {
     ['is joining, but its id has another address', JOINING, [leader({ ...WITH_IT, entries: [{ id: 1, at: endpointsOf(2) }] })], 'rebuild unused'],
     ['belongs to the successor of the cluster that its source waits for', { isUnused: true, replaces: ['old'] }, [source({ stage: 'waiting', isUnused: true, invitedTo: 'old' })], 'stay'],
     ['is joining, while its source waits for another cluster', { ...JOINING, isUnused: true }, [source({ stage: 'waiting', isUnused: true, invitedTo: 'gone' })], 'stay'],
+    ['has stalled, and its cluster has no leader', STALLED, [], 'rebuild stalled'],
+    ['has stalled, and its id is bound to a data directory', STALLED, [leader({ ...WITH_IT, known: [OWN.member] })], 'rebuild stalled'],
+    ['has stalled, but is still awaited', STALLED, [leader({ entries: [{ id: 1, at: null }] })], 'stay'],
+    ['has stalled with data', { ...STALLED, isUnused: false }, [], 'stay'],
     ['is joining, and forgotten', { appliedIndex: 0 }, [leader()], 'rebuild unused'],
   ],
   'a survivor': [

@@ -47,7 +47,7 @@ export type Decision =
   /** It gives up its data, to join the cluster of `successor`. If it `keeps` the data, that is moved aside. */
   | {
       readonly step: 'rebuild';
-      readonly reason: 'unused' | 'removed' | 'superseded' | 'cache';
+      readonly reason: 'unused' | 'stalled' | 'removed' | 'superseded' | 'cache';
       readonly successor?: Answer | undefined;
       readonly keeps: boolean;
     }
@@ -77,14 +77,24 @@ export function decide(own: Local, answers: readonly Answer[], permissions: Perm
   if (own.stage === 'waiting') return withoutData(own, current, permissions);
   const fellows = answers.filter(({ clusterId }) => clusterId === own.clusterId);
   const strangers = current.filter(({ clusterId }) => clusterId !== own.clusterId);
-  return (
+  const decision =
     whenUnused(own, strangers, permissions) ??
     whenSuperseded(own, answers, permissions) ??
     whenDiverged(own, fellows, permissions) ??
     whenRemoved(own, fellows, permissions) ??
     whenVolumesAreLost(own, fellows, answers, permissions) ??
-    besideOthers(own, strangers, answers, permissions)
-  );
+    besideOthers(own, strangers, answers, permissions);
+  return decision.step === 'stay' && hasStalled(own, fellows) ? rebuild('stalled') : decision;
+}
+
+/**
+ * Whether a server must ask for admission again, because its cluster can be gone, or has bound its id to another data directory. Each
+ * attempt takes an id, so it waits for as long as a cluster with a leader still awaits its first connection.
+ */
+function hasStalled(own: Local, fellows: readonly Answer[]): boolean {
+  if (own.stage !== 'joining' || own.isOutageLasting !== true || !isEmpty(own)) return false;
+  const led = fellows.filter(({ hasLeader }) => hasLeader === true);
+  return led.length === 0 || led.some(({ roster }) => roster?.known.includes(own.member));
 }
 
 const replaces = (other: Standing, clusterId: string): boolean =>

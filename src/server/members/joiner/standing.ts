@@ -94,6 +94,8 @@ export interface Local extends Standing, Holdings, Pick<Roster, 'isLeader' | 'ap
   readonly doubt: 'superseded' | 'diverged' | null;
   /** Whether its log lacks entries that it has acknowledged, so that it no longer takes part. */
   readonly isStale?: boolean;
+  /** Whether it has had no leader for much longer than an election takes. */
+  readonly isOutageLasting?: boolean;
   /** Whether witnesses can let one of two voters continue alone. */
   readonly hasWitnesses?: boolean;
   /** Whether Redis has changed its files, which can then have writes that the cluster lacks. */

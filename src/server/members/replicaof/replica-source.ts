@@ -57,8 +57,9 @@ export class ReplicaSource implements Source {
   #obstacle = '';
   #timer: Timer | null = null;
   #startedMs = Infinity;
-  /** The last time at which the server knew a leader, or Infinity once an outage has been logged. */
+  /** The last time at which the server knew a leader. */
   #ledMs = 0;
+  #hasLoggedOutage = false;
   #handOverMs = 0;
   #isEnlisting = false;
   #isSuspended = false;
@@ -177,7 +178,9 @@ export class ReplicaSource implements Source {
     const { difference } = this.#files;
     // A placeholder serves nothing anyway, and compares its files before it joins.
     const hasChangedFiles = own.stage === 'waiting' ? (difference ?? '') !== '' : difference !== '';
-    return { hasChangedFiles, ...own };
+    const isOutageLasting =
+      own.hasLeader !== true && this.#parts.clock.monotonicMs() - this.#ledMs > OUTAGE_MS;
+    return { hasChangedFiles, isOutageLasting, ...own };
   }
 
   timeline(): Local['timeline'] {
@@ -292,11 +295,11 @@ export class ReplicaSource implements Source {
         : successor.clusterId === clusterId || successor.replaces.includes(clusterId);
     const { clusterId: target = clusterId, replaces = [] } = successor ?? {};
     const invitation = isRelated ? { ...member.invitation, clusterId: target, replaces } : this.answers.claim;
-    const fields = { invitation, follows: successor?.address, host: member.host };
-    logger.warn(
-      { clusterId: target },
-      `${REASONS[reason]}: joining ${successor === undefined ? 'its primary' : addressText(successor.address)}`,
-    );
+    // A placeholder that keeps its invitation says why it cannot join, and an operator can then give that cluster up.
+    const isRetry = reason === 'stalled';
+    const fields = isRetry ? {} : { invitation, follows: successor?.address, host: member.host };
+    const destination = successor === undefined ? 'its primary' : addressText(successor.address);
+    logger.warn({ clusterId: target }, `${REASONS[reason]}: joining ${isRetry ? 'again' : destination}`);
     member.restart(() => {
       const holdings = server.local();
       if (!isStillSafe(holdings)) return;
@@ -423,25 +426,19 @@ export class ReplicaSource implements Source {
 
   /** Scaling down to one server is routine with Redis, so its operator does not expect an outage. */
   #watchOutage(own: Local): void {
-    const { clock, logger, server, volume } = this.#parts;
-    const { stage, hasLeader, electorates, connected, serverId } = own;
-    if (hasLeader === true) this.#ledMs = clock.monotonicMs();
-    if (clock.monotonicMs() - this.#ledMs <= OUTAGE_MS || this.isRefusing) return;
-    // Its cluster can be gone. A placeholder says why it cannot join, and an operator can then give that cluster up.
-    if (stage === 'joining' && isEmpty(own)) {
-      // A voter has had data, so this is a copy from before its first start, which the others do not accept.
-      const expectsIt = ({ clusterId, hasLeader, electorates = [] }: Answer): boolean =>
-        clusterId === own.clusterId && hasLeader === true && !electorates.flat().includes(serverId);
-      if (this.#joiner.answers(own).some(({ answer }) => expectsIt(answer))) return;
-      return this.member.restart(() => {
-        if (isEmpty(server.local())) volume.updateMember({ stage: 'waiting' });
-      });
+    const { clock, logger } = this.#parts;
+    const { stage, hasLeader, isOutageLasting, electorates, connected, serverId } = own;
+    if (hasLeader === true) {
+      this.#ledMs = clock.monotonicMs();
+      this.#hasLoggedOutage = false;
     }
+    if (isOutageLasting !== true || this.#hasLoggedOutage || this.isRefusing) return;
+    if (stage === 'joining' && isEmpty(own)) return;
     // This can be empty, because a voter that distrusts its log stays connected.
     const missing = [...new Set(electorates.flat())].filter(
       (id) => id !== serverId && !connected.includes(id),
     );
-    this.#ledMs = Infinity;
+    this.#hasLoggedOutage = true;
     logger.error(
       { missing },
       `the cluster cannot serve without a majority of its voters: start the missing ones, or if they are gone for good, run kvraft recover ${serverId} in this server's container or directory`,
@@ -503,6 +500,7 @@ export class ReplicaSource implements Source {
 
 const REASONS: Readonly<Record<Rebuild['reason'], string>> = {
   unused: 'this server has no data, and belongs to another cluster',
+  stalled: 'this server has no data, and no leader has sent it any',
   removed: "the cluster no longer accepts this server's data",
   superseded: "another cluster has replaced this server's",
   cache: "another cluster has replaced this server's cache",

@@ -2,7 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { byTier } from '#test/support/full.js';
 import { checkSeeds, findBug, seedsFrom } from '#test/support/verification/joiner/checks.js';
-import { INCIDENTS, KILLED_PRIMARY, type Incident } from '#test/support/verification/joiner/incidents.js';
+import {
+  COPY_BEFORE_FIRST_START,
+  INCIDENTS,
+  KILLED_PRIMARY,
+  type Incident,
+} from '#test/support/verification/joiner/incidents.js';
 import { sabotages } from '#test/support/verification/joiner/sabotages.js';
 import { SENTINEL_INCIDENTS } from '#test/support/verification/joiner/sentinel-incidents.js';
 
@@ -25,7 +30,7 @@ test('whatever an operator does, no server gives up an acknowledged write, and t
 });
 
 test('seeds that once failed pass', async () => {
-  await checkSeeds([250, 792, 2_713, 3_361, 5_215, 8_572]);
+  await checkSeeds([250, 792, 2_713, 3_361, 4_209, 5_215, 8_572]);
 });
 
 test('the replicas serve without their primary', async () => {
@@ -58,6 +63,10 @@ test('a replica that keeps changing its address counts once for KVRAFT_REPLICAS'
 
 test('one of two voters that returns from an older copy names a command that works', async () => {
   await checkSeeds(seedsFrom(FIRST_SEED, 20), { incident: INCIDENTS.olderCopy, size: 2, replicasMin: 1 });
+});
+
+test('a voter or a spare joins again from a copy that precedes its first start', async () => {
+  await checkSeeds(seedsFrom(FIRST_SEED, 12), { incident: COPY_BEFORE_FIRST_START, size: 4 });
 });
 
 test('a power loss at any step of a load leaves a volume that starts', async () => {

@@ -105,6 +105,23 @@ export const KILLED_PRIMARY: Incident = {
   },
 };
 
+export const COPY_BEFORE_FIRST_START: Incident = {
+  name: "a copy from between a server's admission and its first start",
+  isRoutine: true,
+  canHappen: hasThreeVoters,
+  async run(operator) {
+    const { world } = operator;
+    const container = anyOf(operator);
+    await operator.wipe(container);
+    world.start(container);
+    await world.until(() => container.volume.member.stage === 'joining', 10_000, 1);
+    operator.forgetCopies(container);
+    operator.copy(container);
+    await world.pass(6_000);
+    await operator.restore(container);
+  },
+};
+
 export const INCIDENTS = {
   anything: { name: 'anything', isRoutine: false, run: stepsOf([...OUTAGES, ...CHANGES]) },
   recovery: {

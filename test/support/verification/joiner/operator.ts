@@ -56,6 +56,10 @@ export class Operator {
     this.#copies.set(container, [...(this.#copies.get(container) ?? []), container.disk.image()]);
   }
 
+  forgetCopies(container: Container): void {
+    this.#copies.delete(container);
+  }
+
   async restore(container: Container): Promise<void> {
     const copies = this.#copies.get(container);
     if (copies === undefined) return;

@@ -85,6 +85,8 @@ async function checkQuorum(operator: Operator, before: Local, voters: readonly C
   if (operator.hasCommanded || !isUnchanged || before.electorates.length > 1 || intact.length < needed)
     return;
   if (before.isUnused || touched.size > 1 || !intact.every((each) => containers.includes(each))) return;
+  // A single server with KVRAFT_REPLICAS can be a copy from before its cluster formed, so it waits for its replicas.
+  if (deployment.settings.hasCount && intact.some(({ volume }) => volume.member.stage === 'alone')) return;
   if (!(await world.servesSoon(intact))) throw new SimFailure('a cluster with a quorum does not serve');
 }
 
