@@ -8,9 +8,9 @@ import type { Volume } from '../volume.ts';
 /** Call this once for each process. An edit of the directive replaces what a command has said. */
 export function applyToldRole({ member }: Volume, replication: ReplicationSettings): void {
   const { stage, invitation, follows } = member;
-  const hasCluster = (stage !== 'waiting' && stage !== 'alone') || (invitation ?? follows) !== undefined;
+  const hasFoundCluster = (stage !== 'waiting' && stage !== 'alone') || (invitation ?? follows) !== undefined;
   // As in Redis, a restart undoes a REPLICAOF that has led to no cluster. Its address can be gone, and an operator would not correct it.
-  if (replication.replicaof === '' && !hasCluster) return;
+  if (replication.replicaof === '' && !hasFoundCluster) return;
   if (member.told !== undefined && (member.replicaof ?? '') === replication.replicaof)
     replication.primary = member.told.primary;
 }

@@ -43,6 +43,19 @@ const hasQuorum = (voters: readonly ObservedMember[]): boolean =>
 
 const step = (type: ConfChangeStep['type'], { member }: ObservedMember): ConfChangeStep => ({ type, member });
 
+const swap = (spare: ObservedMember, leaving: ObservedMember): VoteDecision => ({
+  kind: 'change',
+  steps: [step('add-voter', spare), step('add-learner', leaving)],
+});
+
+/** Null if none of the voters can lead. */
+function handOver(voters: readonly ObservedMember[]): VoteDecision | null {
+  const successors = voters.flatMap(({ member, isEligible, isReady }) =>
+    isEligible && isReady ? member : [],
+  );
+  return successors.length === 0 ? null : { kind: 'hand-over', successors };
+}
+
 /** Returns the next change, or null if there is nothing to do. The configuration must not be joint. The `preferred` spare is to become the leader. */
 export function decideVotes(
   members: readonly ObservedMember[],
@@ -78,19 +91,13 @@ function replacement(
   if (leaving === undefined || spare === undefined) return null;
   const staying = voters.filter((voter) => voter !== leaving);
   if (!hasQuorum([...staying, spare])) return null;
-  const successors = staying.filter(({ isEligible, isReady }) => isEligible && isReady);
-  if (leaving.member === leader && successors.length > 0)
-    return { kind: 'hand-over', successors: successors.map(({ member }) => member) };
-  return { kind: 'change', steps: [step('add-voter', spare), step('add-learner', leaving)] };
+  return (leaving.member === leader ? handOver(staying) : null) ?? swap(spare, leaving);
 }
 
 /** A voter that must not vote keeps its vote for lack of a spare, and so can win an election. */
 function abdication(voters: readonly ObservedMember[], leader: MemberId): VoteDecision | null {
   const isUnwilling = voters.some((each) => each.member === leader && each.isManaged && !each.isEligible);
-  const successors = voters.filter(({ isEligible, isReady }) => isEligible && isReady);
-  return isUnwilling && successors.length > 0
-    ? { kind: 'hand-over', successors: successors.map(({ member }) => member) }
-    : null;
+  return isUnwilling ? handOver(voters) : null;
 }
 
 /** A sole voter gives up its own vote. */
@@ -104,9 +111,7 @@ function exchange(
   );
   const leaving = others.find(({ isReady }) => !isReady) ?? others.at(-1);
   if (spare === undefined || leaving === undefined) return null;
-  return hasQuorum([...voters.filter((voter) => voter !== leaving), spare])
-    ? { kind: 'change', steps: [step('add-voter', spare), step('add-learner', leaving)] }
-    : null;
+  return hasQuorum([...voters.filter((voter) => voter !== leaving), spare]) ? swap(spare, leaving) : null;
 }
 
 function promotion(
@@ -132,7 +137,8 @@ function demotion(
   if (witnessing === 'none' && !isSurplus) return null;
   if (voters.length !== 2 || own === undefined || other?.isReady !== true) return null;
   if (!own.isManaged || !other.isManaged) return null;
-  if (!own.isEligible && other.isEligible) return { kind: 'hand-over', successors: [other.member] };
+  // The leader abdicates instead.
+  if (!own.isEligible && other.isEligible) return null;
   const isLeaving = (own.isEligible && !other.isEligible) || isSurplus;
   return isLeaving ? { kind: 'change', steps: [step('add-learner', other)] } : null;
 }
