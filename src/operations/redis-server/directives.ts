@@ -53,6 +53,14 @@ function ignoreValue({ warnings }: Settings, { name, origin }: Directive, reason
   warnings.set(name, `${origin}: ignoring ${name}: ${reason}`);
 }
 
+/** Applies a yes or no that earlier versions did not check. */
+const replicationSwitch =
+  (field: 'usesTls' | 'isAnnounced'): Apply =>
+  (settings, value, directive) =>
+    /^(yes|no)$/i.test(value)
+      ? (settings.replication[field] = isYes(value))
+      : ignoreValue(settings, directive, 'expected yes or no');
+
 /** A directive with a number that earlier versions did not check. */
 const numeric = (
   names: string,
@@ -354,10 +362,7 @@ export const REPLICATION_ROWS: readonly Row[] = [
   translated(
     'tls-replication',
     'the servers connect to the TLS ports of each other',
-    (settings, value, directive) =>
-      /^(yes|no)$/i.test(value)
-        ? (settings.replication.usesTls = isYes(value))
-        : ignoreValue(settings, directive, 'expected yes or no'),
+    replicationSwitch('usesTls'),
   ),
   translated(
     'tls-client-cert-file',
@@ -407,10 +412,7 @@ export const REPLICATION_ROWS: readonly Row[] = [
   translated(
     'replica-announced',
     'with `no`, [Sentinels](redis-replicas.md#sentinels) do not list the server as a replica',
-    (settings, value, directive) =>
-      /^(yes|no)$/i.test(value)
-        ? (settings.replication.isAnnounced = isYes(value))
-        : ignoreValue(settings, directive, 'expected yes or no'),
+    replicationSwitch('isAnnounced'),
   ),
 ];
 
