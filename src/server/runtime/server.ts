@@ -537,7 +537,8 @@ export class Server implements OpenServer {
 
   local(): Local {
     const local = localOf(this.#raft, this.#open.machine);
-    return this.#isSuperseded ? { ...local, doubt: 'superseded' } : local;
+    const isAccepted = local.hasLeader || this.candidates().some(({ id }) => this.#transport.connected(id));
+    return { ...local, isAccepted, doubt: this.#isSuperseded ? 'superseded' : local.doubt };
   }
 
   isFollower(): boolean {

@@ -154,6 +154,7 @@ const ROWS: Record<string, Row[]> = {
     ['is joining, while its source waits for another cluster', { ...JOINING, isUnused: true }, [source({ stage: 'waiting', isUnused: true, invitedTo: 'gone' })], 'stay'],
     ['has stalled, and its cluster has no leader', STALLED, [], 'rebuild stalled'],
     ['has stalled, and its id is bound to a data directory', STALLED, [leader({ ...WITH_IT, known: [OWN.member] })], 'rebuild stalled'],
+    ['has stalled, and its id is bound to its own directory', { ...STALLED, isAccepted: true }, [leader({ ...WITH_IT, known: [OWN.member] })], 'stay'],
     ['has stalled, but is still awaited', STALLED, [leader({ entries: [{ id: 1, at: null }] })], 'stay'],
     ['has stalled with data', { ...STALLED, isUnused: false }, [], 'stay'],
     ['is joining, and forgotten', { appliedIndex: 0 }, [leader()], 'rebuild unused'],

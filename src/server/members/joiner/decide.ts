@@ -89,12 +89,13 @@ export function decide(own: Local, answers: readonly Answer[], permissions: Perm
 
 /**
  * Whether a server must ask for admission again, because its cluster can be gone, or has bound its id to another data directory. Each
- * attempt takes an id, so it waits for as long as a cluster with a leader still awaits its first connection.
+ * attempt takes an id, so it waits while a cluster with a leader accepts it, or has yet to meet it.
  */
 function hasStalled(own: Local, fellows: readonly Answer[]): boolean {
   if (own.stage !== 'joining' || own.isOutageLasting !== true || !isEmpty(own)) return false;
   const led = fellows.filter(({ hasLeader }) => hasLeader === true);
-  return led.length === 0 || led.some(({ roster }) => roster?.known.includes(own.member));
+  const isBound = led.some(({ roster }) => roster?.known.includes(own.member));
+  return led.length === 0 || (isBound && own.isAccepted !== true);
 }
 
 const replaces = (other: Standing, clusterId: string): boolean =>

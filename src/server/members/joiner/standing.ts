@@ -88,6 +88,8 @@ export interface Local extends Standing, Holdings, Pick<Roster, 'isLeader' | 'ap
   readonly electorates: readonly (readonly number[])[];
   /** The other members to which it has a connection. */
   readonly connected: readonly number[];
+  /** Whether another server accepts its connection, and so its data directory. Unlike `connected`, this does not depend on its log. */
+  readonly isAccepted?: boolean;
   /** On the leader: the members that do not respond. The connection to a machine that has failed lasts much longer. */
   readonly silent?: readonly number[];
   /** `superseded`: it has met a cluster that replaces its own. `diverged`: the leader's history contradicts its log. */

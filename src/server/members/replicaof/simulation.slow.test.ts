@@ -6,6 +6,7 @@ import {
   COPY_BEFORE_FIRST_START,
   INCIDENTS,
   KILLED_PRIMARY,
+  ONE_WAY_FIREWALL,
   type Incident,
 } from '#test/support/verification/joiner/incidents.js';
 import { sabotages } from '#test/support/verification/joiner/sabotages.js';
@@ -67,6 +68,10 @@ test('one of two voters that returns from an older copy names a command that wor
 
 test('a voter or a spare joins again from a copy that precedes its first start', async () => {
   await checkSeeds(seedsFrom(FIRST_SEED, 12), { incident: COPY_BEFORE_FIRST_START, size: 4 });
+});
+
+test('a joining server that the leader cannot reach keeps its id', async () => {
+  await checkSeeds(seedsFrom(FIRST_SEED, 8), { incident: ONE_WAY_FIREWALL, size: 3 });
 });
 
 test('a power loss at any step of a load leaves a volume that starts', async () => {

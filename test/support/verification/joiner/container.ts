@@ -103,6 +103,7 @@ export class Container implements Machine {
   readonly disk: SimDisk;
   ip: string | null = null;
   side = 0;
+  isFirewalled = false;
   /** Null while no process is running. */
   host: Process | null = null;
   /** These remain while the process restarts its server. */

@@ -105,19 +105,41 @@ export const KILLED_PRIMARY: Incident = {
   },
 };
 
+/** Wipes a container, and returns it at the moment when the cluster has admitted it again. */
+async function readmitted(operator: Operator): Promise<Container> {
+  const { world } = operator;
+  const container = anyOf(operator);
+  await operator.wipe(container);
+  world.start(container);
+  if (!(await world.until(() => container.volume.member.stage === 'joining', 20_000, 1)))
+    throw new SimFailure('an emptied server is not admitted');
+  return container;
+}
+
+export const ONE_WAY_FIREWALL: Incident = {
+  name: 'a firewall that keeps the leader from a joining server',
+  isRoutine: true,
+  canHappen: hasThreeVoters,
+  async run(operator) {
+    const container = await readmitted(operator);
+    const { serverId } = container.volume.member;
+    container.isFirewalled = true;
+    await operator.world.pass(45_000);
+    container.isFirewalled = false;
+    if (container.volume.member.serverId !== serverId)
+      throw new SimFailure('a joining server takes new ids while it cannot be reached');
+  },
+};
+
 export const COPY_BEFORE_FIRST_START: Incident = {
   name: "a copy from between a server's admission and its first start",
   isRoutine: true,
   canHappen: hasThreeVoters,
   async run(operator) {
-    const { world } = operator;
-    const container = anyOf(operator);
-    await operator.wipe(container);
-    world.start(container);
-    await world.until(() => container.volume.member.stage === 'joining', 10_000, 1);
+    const container = await readmitted(operator);
     operator.forgetCopies(container);
     operator.copy(container);
-    await world.pass(6_000);
+    await operator.world.pass(6_000);
     await operator.restore(container);
   },
 };

@@ -33,6 +33,8 @@ export interface Machine {
   readonly port: Port | null;
   /** Machines can reach each other only if this is equal. */
   readonly side: number;
+  /** Whether a firewall drops the new connections to it. */
+  readonly isFirewalled?: boolean;
 }
 
 type Caller = Pick<Port, 'machine' | 'process'>;
@@ -60,7 +62,7 @@ export class Network {
   dial(from: Machine, host: string): Port | 'silent' | 'refused' {
     const machine = this.machines.find(({ name, ip }) => ip !== null && (host === name || host === ip));
     if (machine === undefined) return /^\d/.test(host) ? 'silent' : 'refused';
-    if (machine.side !== from.side) return 'silent';
+    if (machine.side !== from.side || (machine.isFirewalled === true && machine !== from)) return 'silent';
     return machine.port?.isOpen === true ? machine.port : 'refused';
   }
 

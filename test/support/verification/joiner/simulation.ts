@@ -86,8 +86,10 @@ async function checkQuorum(operator: Operator, before: Local, voters: readonly C
     return;
   if (before.isUnused || touched.size > 1 || !intact.every((each) => containers.includes(each))) return;
   // A single server with KVRAFT_REPLICAS can be a copy from before its cluster formed, so it waits for its replicas.
-  if (deployment.settings.hasCount && intact.some(({ volume }) => volume.member.stage === 'alone')) return;
-  if (!(await world.servesSoon(intact))) throw new SimFailure('a cluster with a quorum does not serve');
+  const awaitsReplicas = ({ volume, messages }: Container): boolean =>
+    volume.member.stage === 'alone' && messages.includes('KVRAFT_REPLICAS');
+  if (!(await world.servesSoon(intact)) && !intact.some(awaitsReplicas))
+    throw new SimFailure('a cluster with a quorum does not serve');
 }
 
 /** Waits until the deployment is whole, and runs the commands that this needs. */
