@@ -40,6 +40,8 @@ const TICK_MS = 500;
 /** A server with a removed password has access until the rotation is complete. */
 const ROTATION_EVERY_MS = 100;
 const SETTINGS_EVERY_MS = 1_000;
+/** Covers an election and the hashing of the passwords. Without a quorum, probes and peers must still get a reply. */
+const AWAITING_USERS = { delayMs: 20, timeoutMs: 5_000, ref: false } as const;
 const HANDING_OVER = { delayMs: 50, timeoutMs: 3_000 } as const;
 
 export interface ReplicaSetParts
@@ -58,6 +60,7 @@ export interface ReplicaSetParts
 
 export class ReplicaSet implements Replication {
   delay: Promise<void> | null;
+  loginDelay: Promise<unknown> | null = null;
   readonly replicasMin: number;
   readonly priority: number;
   readonly users = (process.env[REPLICA_USERS_VARIABLE] ?? '').split(/[\s,]+/).filter(Boolean);
@@ -233,7 +236,12 @@ export class ReplicaSet implements Replication {
         this.#parts.onFatal(misconfigured(`cannot join the primary: ${reason}`));
     };
     repeat(ROTATION_EVERY_MS, () => this.#rotation.tick().then(() => false));
-    if (configure !== null) repeat(SETTINGS_EVERY_MS, () => this.#shared.apply(configure));
+    if (configure === null) this.#shared.noteApplied();
+    else repeat(SETTINGS_EVERY_MS, () => this.#shared.apply(configure));
+    if (this.role.isPrimary && this.ownRules !== null)
+      this.loginDelay = poll(() => this.ownRules === null, { ...AWAITING_USERS, clock }).finally(
+        () => (this.loginDelay = null),
+      );
     repeat(TICK_MS, async () => {
       await this.role.tick();
       await this.#leadership.tick();

@@ -60,7 +60,7 @@ export interface SharedConfigParts {
 
 /** Applies the configuration of one run to the cluster, or finds out whether the cluster has the same. */
 export class SharedConfig {
-  /** Null if the cluster has them too, or is about to get them. */
+  /** Null if the cluster has them too. */
   ownRules: OwnRules | null = null;
   hasOwnFile = false;
   readonly #parts: SharedConfigParts;
@@ -74,9 +74,10 @@ export class SharedConfig {
     this.#parts = parts;
     this.#isSource = translation.replication.primary === null;
     this.#digests = digestsOf(translation, configured);
-    this.#isCompared = parts.role.isPrimary || member.record.sharedRules === rulesIn(this.#digests);
+    const areShared = member.record.sharedRules === rulesIn(this.#digests);
+    this.#isCompared = parts.role.isPrimary || areShared;
     this.hasOwnFile = !this.#isCompared;
-    if (!this.#isCompared) this.#noteRules(false);
+    if (!areShared) this.#noteRules(false);
     configured.onDeclared = () => {
       this.#digests = digestsOf(translation, configured);
       // ACL SAVE and ACL LOAD leave the names of commands as they are.
@@ -92,6 +93,11 @@ export class SharedConfig {
       isLeader: member.local.isLeader,
       digests: this.#digests,
     };
+  }
+
+  /** For a server that has given the cluster its users before it opened its ports. */
+  noteApplied(): void {
+    if (this.#parts.role.isPrimary) this.#noteRules(true);
   }
 
   /** Takes note of the member at the `replicaof` address. */

@@ -140,6 +140,8 @@ export interface Replication {
   readonly refusal: string;
   /** Until it resolves, those commands wait. Null afterwards. */
   readonly delay: Promise<void> | null;
+  /** Logins wait for it, while a restarted primary gives the cluster its edited users. */
+  readonly loginDelay: Promise<unknown> | null;
   /** `min-replicas-to-write`. */
   readonly replicasMin: number;
   /** `replica-priority`. */
