@@ -34,7 +34,14 @@ import { DataRequest } from './data-request.ts';
 import { EagerStep } from './eager-step.ts';
 import { ownDenial, withOwnName } from './acl/own-rules.ts';
 import type { PortMode } from './cluster-view.ts';
-import { asReadOnly, isWritingScript, READ_ONLY, refusesWrite, withReadOnlyError } from './read-only.ts';
+import {
+  asReadOnly,
+  isWritingScript,
+  READ_ONLY,
+  refusesWrite,
+  rowFor,
+  withReadOnlyError,
+} from './read-only.ts';
 import {
   NO_LOGIN,
   type Handler,
@@ -197,10 +204,10 @@ function planCommand(client: RedisClient, args: Args): Step {
     activity.answered(client.principal, own.name);
   if (transaction !== null && !command.flags.has('unqueued'))
     return command.name === 'exec' ? exec(client, transaction) : enqueue(client, transaction, own, args);
-  if (!isPortCommand(command))
-    return isWritingScript(command) && client.isReadOnly
-      ? planReadOnlyScript(client, command, args)
-      : planData(client, command, args);
+  if (!isPortCommand(command)) {
+    if (replication === undefined || !client.isReadOnly) return planData(client, command, args);
+    return planAtReplica(client, command, args);
+  }
   if (command.flags.has('eager')) return new EagerStep(() => command.run(client, args), commandBytes(args));
   if (!command.flags.has('instant')) return () => command.run(client, args);
   const result = command.run(client, args);
@@ -227,9 +234,15 @@ function writeRefusal(client: RedisClient, command: Command | PortCommand, args:
     : (refuseIfDenied(client, command.name, args) ?? refuseIfUnmatched(client, args) ?? refusal);
 }
 
-function planReadOnlyScript(client: RedisClient, command: Command, given: Args): Step {
-  const denial = client.isGuest ? null : refuseIfDenied(client, command.name, given);
+/** Scripts and messages run in another form at a read-only replica, but need the permissions for the given one. */
+function planAtReplica(client: RedisClient, command: Command, given: Args): Step {
+  const row = rowFor(client, command);
+  if (!isPortCommand(row) && !isWritingScript(row)) return planData(client, command, given);
+  const denial = client.isGuest
+    ? NO_LOGIN
+    : (refuseIfDenied(client, command.name, given) ?? refuseIfUnmatched(client, given));
   if (denial !== null) return reject(client, given, denial);
+  if (isPortCommand(row)) return () => row.run(client, given);
   const args = asReadOnly(command, given);
   const step = planData(client, lookUp(args, true) as Command, args);
   if (step instanceof DataRequest) step.finish = withReadOnlyError;
@@ -398,8 +411,9 @@ function exec(client: RedisClient, { commands: queued, bytes, isAborted }: Multi
   let hasScript = false;
   let needsFinish = false;
   let usesCursors = false;
-  for (const given of queued) {
-    const row = lookUp(given, true) as Command | PortCommand;
+  const rows = queued.map((args) => rowFor(client, lookUp(args, true) as Command | PortCommand));
+  for (const [at, row] of rows.entries()) {
+    const given = queued[at] as Args;
     const args = isWritingScript(row) && client.isReadOnly ? asReadOnly(row, given) : given;
     const command = args === given ? row : (lookUp(args, true) as Command);
     needsFinish ||= isPortCommand(command) || command.flags.has('selects') || command.flags.has('cursor');
@@ -417,12 +431,12 @@ function exec(client: RedisClient, { commands: queued, bytes, isAborted }: Multi
   if (usesCursors) resolveCursors(client, step);
   if (!needsFinish) return step;
   // Port commands run after the data commands, which is too late for those that decide whether reads are tracked.
-  const has = (name: string): boolean => queued.some((args) => lookUp(args, true).name === name);
+  const has = (name: string): boolean => rows.some((row) => row.name === name);
   step.isCached = client.tracker?.options.mode === 'optin' && has('client|caching');
   const mayMissReads = commands.length > 0 && has('client|tracking');
   step.finish = (reply) => (done) => {
     if (!/^\*\d/.test(reply)) return done(new Encoded(reply));
-    merge(client, queued, reply, (result) => {
+    merge(client, queued, rows, reply, (result) => {
       const { tracker } = client;
       if (tracker !== null) tracker.hasException = false;
       done(result);
@@ -439,6 +453,7 @@ function exec(client: RedisClient, { commands: queued, bytes, isAborted }: Multi
 function merge(
   client: RedisClient,
   queued: readonly Args[],
+  rows: readonly (Command | PortCommand)[],
   replies: string,
   done: (result: Result) => void,
 ): void {
@@ -447,7 +462,7 @@ function merge(
   const continueFrom = (first: number): void => {
     for (let index = first; index < queued.length; index++) {
       const args = queued[index] as Args;
-      const command = lookUp(args, true) as Command | PortCommand;
+      const command = rows[index] as Command | PortCommand;
       if (isPortCommand(command)) {
         const next = (result: Result): void => {
           const reply = client.encode(result);

@@ -1,6 +1,8 @@
 /** What a read-only replica does with the commands that would change the data of its cluster (docs/adr/0089-roles.md). */
+import { channelBytesMaxAt } from '../../../state/format/key-sizes.ts';
 import type { Command } from '../../../state/redis/command.ts';
-import type { PortCommand, RedisClient, Result } from './redis-client.ts';
+import { CHANNEL, channelKey, SHARD_CHANNEL, type Message } from '../../../state/redis/pubsub.ts';
+import type { Handler, PortCommand, RedisClient, Result } from './redis-client.ts';
 import { Encoded, error } from './wire/resp-replies.ts';
 
 export const READ_ONLY = error("READONLY You can't write against a read only replica.");
@@ -27,6 +29,33 @@ export const withReadOnlyError = (reply: string): Result =>
         '-READONLY Can not run script with write flag on readonly replica',
       ),
   );
+
+const publishLocally =
+  (kind: Message['kind']): Handler =>
+  ({ setup: { service }, principal, deadlineMs }, [, channel = '', payload = '']) => {
+    const bytesMax = channelBytesMaxAt(service.store.release);
+    if (channel.length > bytesMax) return error(`ERR a channel name exceeds the limit of ${bytesMax} bytes`);
+    const message = { kind, channel, payload, key: null };
+    const access = { keys: [channelKey(channel)], right: 'write', action: 'publish', redis: {} } as const;
+    return (done) =>
+      service.authorize(principal, { type: 'keys', ...access }, deadlineMs, (denial) => {
+        if (denial === null) service.redis.subscriptions.publishLocally(message);
+        done(denial ?? service.redis.subscriptions.localReceivers(message));
+      });
+  };
+
+const LOCAL_HANDLERS = new Map([
+  ['publish', publishLocally(CHANNEL)],
+  ['spublish', publishLocally(SHARD_CHANNEL)],
+]);
+
+/** As in Redis, a message to a read-only replica reaches only its own subscribers, so the port delivers it. */
+export function rowFor(client: RedisClient, command: Command | PortCommand): Command | PortCommand {
+  const run = LOCAL_HANDLERS.get(command.name);
+  if (run === undefined || !client.isReadOnly) return command;
+  const { name, arity, flags, keys } = command;
+  return { name, arity, flags, keys, run };
+}
 
 export const refusesWrite = (client: RedisClient, command: Command | PortCommand): boolean =>
   changesData(command) && client.isReadOnly;

@@ -201,6 +201,13 @@ export class Subscriptions {
     this.#enqueue(message);
   }
 
+  /** The number of this server's subscriptions that match a message. */
+  localReceivers({ kind, channel }: Message): number {
+    const matches = (topic: string): boolean => matchesCheaply(topic.slice(1), channel) === true;
+    const patterns = kind === CHANNEL ? [...this.#patterns.topics()].filter(matches) : [];
+    return [kind + channel, ...patterns].reduce((sum, topic) => sum + (this.#counts.get(topic) ?? 0), 0);
+  }
+
   get #lastUpdate(): CountsUpdate | null {
     return this.#next.callbacks.length > 0 ? this.#next : this.#current;
   }

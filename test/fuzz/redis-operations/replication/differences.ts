@@ -50,7 +50,7 @@ export const differences = new DifferenceList({
     cases: { data: { 'empty-primary/2/?': ':1' } },
   },
   'Writable replicas': {
-    text: 'With `replica-read-only no`, the writes to a replica reach all servers.',
+    text: 'With `replica-read-only no`, the writes and messages to a replica reach all servers.',
     costs: { 'more power': 'Redis loses such writes at the next full synchronization' },
     cases: { write: { 'writable/?/B': 'ok at A B*' } },
   },
@@ -63,13 +63,13 @@ export const differences = new DifferenceList({
       },
     },
   },
-  'Users, scripts and channels': {
-    text: 'These belong to the whole cluster. ACL SETUSER, SCRIPT LOAD and PUBLISH reach all servers, even from a read-only replica.',
+  'Users and scripts': {
+    text: 'These belong to the whole cluster. ACL SETUSER and SCRIPT LOAD reach all servers, even from a read-only replica.',
     costs: {
       'more power':
-        "none of them changes a key, and a replica's administrator can read its `masterauth` in Redis too",
+        "a user or a script must survive a failover, and a replica's administrator can read its `masterauth` in Redis too",
     },
-    cases: { reach: { 'acl-setuser/?/? script-load/?/? publish/?/B': 'ok at A B*' } },
+    cases: { reach: { 'acl-setuser/?/? script-load/?/?': 'ok at A B*' } },
   },
   'Own rules of a replica': {
     text: "A user that only a replica's file has cannot log in, and a read-only replica refuses SCRIPT FLUSH.",
