@@ -602,6 +602,11 @@ for (const code of Object.keys(RULES) as ProblemCode[])
     }
   });
 
+test('a joining server that knows only itself reports no outage of its cluster', () => {
+  const joining = { ...leaderless, voters: [], waiting: 'to be made a member' };
+  assert.deepEqual(codesOf(cluster(joining)), ['server-waiting']);
+});
+
 test('the manual has the current table of problem codes', async () => {
   assert.equal(readFileSync(PROBLEMS_PAGE, 'utf8'), await problemsPage(), 'run npm run reference');
 });

@@ -119,6 +119,10 @@ type Status = ReplicationFields &
 const hasLeader = ({ leader, servers }: Facts<Status>): boolean =>
   leader !== undefined || unlistedLeader(servers) !== null || unreachableLeader(servers) !== null;
 
+/** A server that has yet to receive the members knows only itself, and its cluster may well have a leader. */
+const knowsNoVoter = ({ engine, servers }: Facts<Status>): boolean =>
+  engine === 'raft' && servers.every((row) => row.up && row.voters.length === 0);
+
 /** Says how the other servers show that a server runs although the caller cannot reach it. Returns null if they do not. */
 function evidenceOfRunning(server: number, { servers, leader }: Facts<Status>): string | null {
   if (server === unreachableLeader(servers)) return 'the other servers still follow it as their leader';
@@ -138,7 +142,7 @@ const isNoMember = ({ reason }: { readonly reason?: string }, { newest }: Facts<
 const noQuorum: Rule<Status> = (facts) => {
   const { running, servers, engine } = facts;
   // Servers that refuse the caller may well have a quorum.
-  if (hasLeader(facts) || servers.some(({ refused }) => refused)) return [];
+  if (hasLeader(facts) || knowsNoVoter(facts) || servers.some(({ refused }) => refused)) return [];
   if (running.length > 0 && !lacksQuorum(facts)) return [];
   // A row without a reason means that the process is gone. The others may be beyond a partition.
   const silent = servers.filter((row) => !row.up && row.reason !== undefined && !isNoMember(row, facts));
@@ -227,7 +231,7 @@ export const problems = {
     rank: 70,
     meaning: 'Enough servers are up, but none is the leader.',
     find: perCluster((_, facts) => {
-      if (hasLeader(facts) || noQuorum(facts).length > 0) return null;
+      if (hasLeader(facts) || knowsNoVoter(facts) || noQuorum(facts).length > 0) return null;
       const reason = facts.monitors.flatMap((row) => (row.up && row.waiting !== '' ? row.waiting : []))[0];
       const summary = 'no leader: reads and writes are unavailable';
       return {
