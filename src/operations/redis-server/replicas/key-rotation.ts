@@ -173,6 +173,7 @@ export class KeyRotation {
     const { server, keys, isPrimary } = this.#parts;
     const { host, logPort: port } = this.#member.endpoints;
     if (!isPrimary() && !(isOverdue && this.#mayLogIn() && (await this.#logsIn({ host, port })))) return;
+    // This rejects if a member could not fetch the new keys.
     await this.#survey();
     const token = tokenAfter([keys.id, newestKeyId(server.access)].sort().at(-1) ?? '');
     await this.#parts.withAccess((access) => access.addToken(OPERATOR, token));
