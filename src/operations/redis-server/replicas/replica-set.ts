@@ -2,7 +2,7 @@
 import { assert } from '../../../base/assert.ts';
 import { withoutMapping } from '../../../base/loopback.ts';
 import { orNull } from '../../../base/or-null.ts';
-import { poll } from '../../../base/retry.ts';
+import { poll, type Polling } from '../../../base/retry.ts';
 import { AccessManager } from '../../../client/access-manager.ts';
 import { invalid, misconfigured } from '../../../common/errors.ts';
 import { hashesOf } from '../../../common/password-hash.ts';
@@ -41,7 +41,7 @@ const TICK_MS = 500;
 const ROTATION_EVERY_MS = 100;
 const SETTINGS_EVERY_MS = 1_000;
 /** Covers an election and the hashing of the passwords. Without a quorum, probes and peers must still get a reply. */
-const AWAITING_USERS = { delayMs: 20, timeoutMs: 5_000, ref: false } as const;
+const AWAITING_USERS = { delayMs: 100, timeoutMs: 5_000, ref: false } as const;
 const HANDING_OVER = { delayMs: 50, timeoutMs: 3_000 } as const;
 
 export interface ReplicaSetParts
@@ -221,7 +221,7 @@ export class ReplicaSet implements Replication {
   /** `configure` gives the cluster this server's users and settings. It is null if they are applied already. */
   start(configure: (() => Promise<void>) | null): void {
     const { clock } = this.#parts;
-    const repeat = (delayMs: number, isDone: () => Promise<boolean>): void =>
+    const repeat = (delayMs: Polling['delayMs'], isDone: () => Promise<boolean>): void =>
       void poll(isDone, { delayMs, clock, signal: this.#ended.signal, ref: false }).catch(() => undefined);
     this.#source.start();
     this.#source.contacts.onFellow = ({ host, port, isPrimary }, settings) => {
@@ -237,12 +237,19 @@ export class ReplicaSet implements Replication {
     };
     repeat(ROTATION_EVERY_MS, () => this.#rotation.tick().then(() => false));
     if (configure === null) this.#shared.noteApplied();
-    else repeat(SETTINGS_EVERY_MS, () => this.#shared.apply(configure));
-    if (this.role.isPrimary && this.ownRules !== null)
-      this.loginDelay = poll(() => this.ownRules === null, { ...AWAITING_USERS, clock }).finally(
+    const isAwaitingUsers = (): boolean =>
+      this.role.isPrimary && this.ownRules !== null && !this.#ended.signal.aborted;
+    if (this.#source.member.record.stage === 'member' && isAwaitingUsers())
+      this.loginDelay = poll(() => !isAwaitingUsers(), { ...AWAITING_USERS, clock }).finally(
         () => (this.loginDelay = null),
       );
+    if (configure !== null)
+      repeat(
+        () => (this.loginDelay === null ? SETTINGS_EVERY_MS : AWAITING_USERS.delayMs),
+        () => this.#shared.apply(configure),
+      );
     repeat(TICK_MS, async () => {
+      this.#shared.record();
       await this.role.tick();
       await this.#leadership.tick();
       return false;

@@ -74,10 +74,9 @@ export class SharedConfig {
     this.#parts = parts;
     this.#isSource = translation.replication.primary === null;
     this.#digests = digestsOf(translation, configured);
-    const areShared = member.record.sharedRules === rulesIn(this.#digests);
-    this.#isCompared = parts.role.isPrimary || areShared;
-    this.hasOwnFile = !this.#isCompared;
-    if (!areShared) this.#noteRules(false);
+    this.#isCompared = member.record.sharedRules === rulesIn(this.#digests);
+    this.hasOwnFile = !this.#isCompared && !parts.role.isPrimary;
+    if (!this.#isCompared) this.#noteRules(false);
     configured.onDeclared = () => {
       this.#digests = digestsOf(translation, configured);
       // ACL SAVE and ACL LOAD leave the names of commands as they are.
@@ -146,7 +145,7 @@ export class SharedConfig {
       logger.ignoring(
         'edited settings',
         own.isPrimary
-          ? 'the users and settings of this server do not apply, because another server without replicaof has different ones: give one of them a replicaof, or both the same configuration'
+          ? 'the users and settings of this server do not apply to the cluster, because another server without replicaof has different ones: give one of them a replicaof, or both the same configuration'
           : 'the edited users and settings of this server do not apply yet: give the server without replicaof the same, and restart it. If every server has a replicaof, they apply when all have them',
       );
     return counts;
@@ -163,10 +162,19 @@ export class SharedConfig {
   }
 
   #noteRules(areShared: boolean): void {
-    const { member, configured, translation } = this.#parts;
+    const { configured, translation } = this.#parts;
     if (areShared) this.hasOwnFile = false;
     this.ownRules = areShared ? null : { users: configured.declared, renamed: translation.renamed };
-    if (member.record.stage !== 'alone')
-      member.remember({ sharedRules: areShared ? rulesIn(this.#digests) : undefined });
+    this.record();
+  }
+
+  /** Tells the next start whether the cluster has these rules. Call it regularly, because a single server can become a member. */
+  record(): void {
+    const { member } = this.#parts;
+    const { stage, sharedRules: recorded } = member.record;
+    const sharedRules = this.ownRules === null ? rulesIn(this.#digests) : undefined;
+    // The rules of a placeholder say nothing about the cluster that it will join.
+    if ((stage === 'member' || stage === 'joining') && sharedRules !== recorded && !member.isOver)
+      member.remember({ sharedRules });
   }
 }

@@ -1,4 +1,4 @@
-/** A replica whose configuration differs from its primary's allows its clients only what both allow. */
+/** A server whose configuration differs from its cluster's allows its clients only what both allow. */
 import type { RedisError } from '../../../../api/redis/reply.ts';
 import { sha256Of } from '../../../../common/password-hash.ts';
 import { commandDenial, patternDenial, type Permissions } from '../../../../state/access/permissions.ts';
