@@ -36,6 +36,7 @@ import { ownDenial, withOwnName } from './acl/own-rules.ts';
 import type { PortMode } from './cluster-view.ts';
 import {
   asReadOnly,
+  hasReplicaForm,
   isWritingScript,
   READ_ONLY,
   refusesWrite,
@@ -204,10 +205,10 @@ function planCommand(client: RedisClient, args: Args): Step {
     activity.answered(client.principal, own.name);
   if (transaction !== null && !command.flags.has('unqueued'))
     return command.name === 'exec' ? exec(client, transaction) : enqueue(client, transaction, own, args);
-  if (!isPortCommand(command)) {
-    if (replication === undefined || !client.isReadOnly) return planData(client, command, args);
-    return planAtReplica(client, command, args);
-  }
+  if (!isPortCommand(command))
+    return hasReplicaForm(command) && client.isReadOnly
+      ? planAtReplica(client, command, args)
+      : planData(client, command, args);
   if (command.flags.has('eager')) return new EagerStep(() => command.run(client, args), commandBytes(args));
   if (!command.flags.has('instant')) return () => command.run(client, args);
   const result = command.run(client, args);
@@ -236,13 +237,18 @@ function writeRefusal(client: RedisClient, command: Command | PortCommand, args:
 
 /** Scripts and messages run in another form at a read-only replica, but need the permissions for the given one. */
 function planAtReplica(client: RedisClient, command: Command, given: Args): Step {
-  const row = rowFor(client, command);
-  if (!isPortCommand(row) && !isWritingScript(row)) return planData(client, command, given);
-  const denial = client.isGuest
-    ? NO_LOGIN
-    : (refuseIfDenied(client, command.name, given) ?? refuseIfUnmatched(client, given));
+  if (client.isGuest) {
+    client.principal.wasDenied('authentication', { command: command.name });
+    return reject(client, given, NO_LOGIN);
+  }
+  const denial = refuseIfDenied(client, command.name, given) ?? refuseIfUnmatched(client, given);
   if (denial !== null) return reject(client, given, denial);
-  if (isPortCommand(row)) return () => row.run(client, given);
+  const row = rowFor(client, command);
+  if (isPortCommand(row)) {
+    client.setup.service.activity.answered(client.principal, row.name);
+    return () => row.run(client, given);
+  }
+  if (!isWritingScript(command)) return planData(client, command, given);
   const args = asReadOnly(command, given);
   const step = planData(client, lookUp(args, true) as Command, args);
   if (step instanceof DataRequest) step.finish = withReadOnlyError;
@@ -464,15 +470,22 @@ function merge(
       const args = queued[index] as Args;
       const command = rows[index] as Command | PortCommand;
       if (isPortCommand(command)) {
+        // A recursion for each immediate result would overflow the stack.
+        let state = 'running' as 'running' | 'answered' | 'awaited';
         const next = (result: Result): void => {
           const reply = client.encode(result);
           if (reply === null) return done(result);
           text += reply;
-          continueFrom(index + 1);
+          if (state === 'awaited') continueFrom(index + 1);
+          else state = 'answered';
         };
         // The roles may have changed since the command was queued, or the block may have logged in as another user.
         const answer = refuseIfDenied(client, command.name, args) ?? command.run(client, args);
-        return typeof answer === 'function' ? answer(next) : next(answer);
+        if (typeof answer === 'function') answer(next);
+        else next(answer);
+        if (state === 'answered') continue;
+        state = 'awaited';
+        return;
       }
       const reply = replies.slice(at, (at = replyEnd(replies, at)));
       if (command.flags.has('selects') && reply.startsWith('+')) client.db = Number(args[1]);

@@ -49,10 +49,17 @@ const LOCAL_HANDLERS = new Map([
   ['spublish', publishLocally(SHARD_CHANNEL)],
 ]);
 
+/** Whether a read-only replica runs a command in another form. */
+export const hasReplicaForm = (command: Command): boolean =>
+  isWritingScript(command) || LOCAL_HANDLERS.has(command.name);
+
 /** As in Redis, a message to a read-only replica reaches only its own subscribers, so the port delivers it. */
 export function rowFor(client: RedisClient, command: Command | PortCommand): Command | PortCommand {
   const run = LOCAL_HANDLERS.get(command.name);
-  if (run === undefined || !client.isReadOnly) return command;
+  // A writable replica refuses writes only until it has found its primary, and a message would be lost without an error.
+  if (run === undefined || client.setup.cluster.replication?.role.settings.isReadOnly !== true)
+    return command;
+  if (!client.isReadOnly) return command;
   const { name, arity, flags, keys } = command;
   return { name, arity, flags, keys, run };
 }

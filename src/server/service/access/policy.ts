@@ -310,10 +310,11 @@ function missingFor(
   if (request.type === 'admin') return missingForAdmin(request, permissions);
   if (request.type !== 'any' && request.redis !== undefined && permissions.hasRules) {
     const pattern = request.redis.patterns?.find((each) => !permissions.maySubscribe(each));
+    const { right = 'read' } = request;
     const key =
-      request.type === 'keys' ? request.keys.find((each) => !permissions.mayUse('read', each)) : undefined;
+      request.type === 'keys' ? request.keys.find((each) => !permissions.mayUse(right, each)) : undefined;
     const unmatched = pattern === undefined ? key : CHANNELS_PREFIX + pattern;
-    return unmatched === undefined ? null : onRedisKey(permissions, 'read', unmatched);
+    return unmatched === undefined ? null : onRedisKey(permissions, right, unmatched);
   }
   if (request.type === 'any' || (request.type === 'range' && request.isPartial === true)) {
     if (request.right === undefined || permissions.mayAny(request.right)) return null;
