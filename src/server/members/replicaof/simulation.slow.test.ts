@@ -31,7 +31,7 @@ test('whatever an operator does, no server gives up an acknowledged write, and t
 });
 
 test('seeds that once failed pass', async () => {
-  await checkSeeds([250, 792, 2_713, 3_361, 4_209, 5_215, 8_572]);
+  await checkSeeds([250, 792, 2_713, 3_361, 4_209, 5_215, 5_270, 8_572]);
 });
 
 test('the replicas serve without their primary', async () => {

@@ -52,8 +52,11 @@ function isWhole({ containers }: Operator): boolean {
   );
 }
 
-/** Returns an acknowledged write that is neither served nor reported, or an empty string. */
-function missingWrite({ world: { ledger }, deployment, containers }: Operator): string {
+/**
+ * Returns an acknowledged write that is neither served nor reported, or an empty string. Once it `isOverdue`, the primary's command also
+ * counts for the replicas that wait for it.
+ */
+function missingWrite({ world: { ledger }, deployment, containers }: Operator, isOverdue = false): string {
   const served = containers.flatMap(({ serving }) =>
     serving?.hasLeader !== true ? [] : [ledger.stateOf(serving)],
   );
@@ -64,10 +67,14 @@ function missingWrite({ world: { ledger }, deployment, containers }: Operator): 
   const namesCommand = ({ messages }: Container): boolean =>
     /kvraft (settle|recover)|KVRAFT_REPLICAS/.test(messages);
   // A server compares its Redis files only once it has found a cluster to join.
-  const isBlocked = ({ volume }: Container): boolean =>
-    volume.member.stage === 'waiting' && served.length === 0 && containers.some(namesCommand);
+  const isWaiting = ({ volume }: Container): boolean => volume.member.stage === 'waiting';
+  const primary = containers[0]!;
+  const hasNoWayIn =
+    served.length === 0
+      ? containers.some(namesCommand)
+      : isOverdue && isWaiting(primary) && namesCommand(primary);
   const reported = containers
-    .filter((each) => namesCommand(each) || isBlocked(each))
+    .filter((each) => namesCommand(each) || (hasNoWayIn && isWaiting(each)))
     .map((each) => ledger.heldBy(each));
   const missing = owed.find(({ id }) => !reported.some((each) => each.has(id)));
   return missing === undefined
@@ -105,7 +112,7 @@ async function settle(operator: Operator, { name, isRoutine }: Incident): Promis
       if (isDone() && (await world.acknowledges([world.pick(containers)])) && (await haveOneState(operator)))
         return;
     }
-    const missing = missingWrite(operator);
+    const missing = missingWrite(operator, world.scheduler.nowMs >= endMs);
     if (!isRoutine && missing === '' && (await operator.followAdvice())) {
       if (++commands > COMMANDS_MAX) throw new SimFailure('the commands do not lead to one cluster');
       endMs = world.scheduler.nowMs + SETTLE_MS_MAX;
