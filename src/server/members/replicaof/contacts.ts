@@ -110,6 +110,13 @@ export class Contacts {
     return other.clusterId === clusterId && !isFork(this.#member.parts.server.history(), other);
   }
 
+  /** `replicaof` leads to any cluster. An inviter's address leads only to its own, because it can be another service's by now. */
+  #mayFollow({ clusterId, replaces }: Standing, own: Local): boolean {
+    const wanted = own.stage === 'waiting' ? own.invitedTo : own.clusterId;
+    if (this.#member.parts.config.primary !== null || wanted === undefined) return true;
+    return clusterId === wanted || replaces.includes(wanted);
+  }
+
   /** Only a name is certain to belong to a member: its address can be another service's by now. */
   #targets(own: Local): Target[] {
     const { primary, record } = this.#member;
@@ -165,8 +172,9 @@ export class Contacts {
     const { host, port, expected, isPrimary } = target;
     const { standing, callers = [] } = other;
     const own = member.local;
-    this.#joiner.hear(keyOf(target), { address: { host, port }, isSource: isPrimary, expected, ...standing });
-    if (isPrimary) this.primary = other;
+    const isSource = isPrimary && this.#mayFollow(standing, own);
+    this.#joiner.hear(keyOf(target), { address: { host, port }, isSource, expected, ...standing });
+    if (isPrimary) this.primary = isSource ? other : 'it belongs to another cluster';
     for (const each of callers) this.hear(each.standing, each.ageMs, 'relayed');
     if (this.#isFellow(standing, own)) this.#stay(target, other);
     this.#joiner.check();
