@@ -7,6 +7,7 @@ import {
   INCIDENTS,
   KILLED_PRIMARY,
   ONE_WAY_FIREWALL,
+  REUSED_INVITER,
   type Incident,
 } from '#test/support/verification/joiner/incidents.js';
 import { sabotages } from '#test/support/verification/joiner/sabotages.js';
@@ -72,6 +73,10 @@ test('a voter or a spare joins again from a copy that precedes its first start',
 
 test('a joining server that the leader cannot reach keeps its id', async () => {
   await checkSeeds(seedsFrom(FIRST_SEED, 8), { incident: ONE_WAY_FIREWALL, size: 3 });
+});
+
+test("an empty primary does not join another deployment that has got its inviter's address", async () => {
+  await checkSeeds(seedsFrom(FIRST_SEED, 6), { incident: REUSED_INVITER, size: 3, hasNames: false });
 });
 
 test('a power loss at any step of a load leaves a volume that starts', async () => {

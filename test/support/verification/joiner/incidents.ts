@@ -2,7 +2,7 @@
 import type { Local } from '#dist/server/members/joiner/standing.js';
 import { SimFailure } from '#dist/verification/sim/failure.js';
 import { ROLLOUT_MS, type Container } from './container.ts';
-import type { Operator } from './operator.ts';
+import { Operator } from './operator.ts';
 
 export interface Incident {
   readonly name: string;
@@ -141,6 +141,28 @@ export const COPY_BEFORE_FIRST_START: Incident = {
     operator.copy(container);
     await operator.world.pass(6_000);
     await operator.restore(container);
+  },
+};
+
+export const REUSED_INVITER: Incident = {
+  name: "a second deployment at the address of an empty primary's inviter",
+  isRoutine: true,
+  canHappen: hasThreeVoters,
+  async run(operator) {
+    const { world, containers, deployment } = operator;
+    const primary = containers[0]!;
+    await operator.wipe(primary);
+    world.start(primary);
+    if (!(await world.until(() => primary.volume.member.follows !== undefined, 20_000, 1)))
+      throw new SimFailure('an emptied primary is not invited');
+    const { host } = primary.volume.member.follows!;
+    for (const container of containers) await operator.remove(container);
+    const neighbor = new Operator(world, world.deploy('b', deployment.settings, 2));
+    neighbor.containers[0]!.ip = host;
+    await neighbor.startAll(10);
+    await world.pass(8_000);
+    world.start(primary);
+    await world.pass(5_000);
   },
 };
 
