@@ -4,6 +4,7 @@ import { test, type TestContext } from 'node:test';
 import { useCheapPasswords } from '#test/support/common/cheap-passwords.js';
 import { redisStage } from '#test/support/server/protocols/redis/redis.js';
 import type { Grants } from '../../../api/access-change.ts';
+import { encodeUtf8 } from '../../../base/byte-strings.ts';
 import { AccessManager } from '../../../client/access-manager.ts';
 import {
   hashPassword,
@@ -52,14 +53,22 @@ async function withUser(t: TestContext, passwords: Passwords, more: Partial<Gran
   return { stage, access, app: await stage.open() };
 }
 
-test('each of several passwords works on every protocol, and neither a digest nor another spelling does', async (t) => {
+test('each of several passwords works on the Redis port only, and neither a digest nor another spelling does', async (t) => {
   const { stage, app } = await withUser(t, digestsOf('old', 'n\u00e9w'));
-  await app.expect(['AUTH app old', '+OK'], [`AUTH app ${sha256Of('old')}`, /^-WRONGPASS/]);
-  for (const password of ['old', 'n\u00e9w'])
-    assert.equal((await (await stage.cluster.client({ user: 'app', password })).access.list()).user, 'app');
-  await assert.rejects(stage.cluster.client({ user: 'app', password: 'ne\u0301w' }), {
-    code: 'UNAUTHENTICATED',
-  });
+  await app.expect(
+    ['AUTH app old', '+OK'],
+    [['AUTH', 'app', encodeUtf8('n\u00e9w')], '+OK'],
+    [['AUTH', 'app', encodeUtf8('ne\u0301w')], /^-WRONGPASS/],
+    [`AUTH app ${sha256Of('old')}`, /^-WRONGPASS/],
+  );
+  for (const [password, message] of [
+    ['old', /only on a Redis port: use a token/],
+    ['other', /wrong user or password/],
+  ] as const)
+    await assert.rejects(stage.cluster.client({ user: 'app', password }), {
+      code: 'UNAUTHENTICATED',
+      message,
+    });
 });
 
 test('a user with nopass accepts any password, and is listed so', async (t) => {

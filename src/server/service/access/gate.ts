@@ -39,6 +39,10 @@ export interface GateSetup extends Pick<LegacySetup, 'legacyScope' | 'keepsAuthe
 /** The number of addresses for which anonymous connections are counted. */
 const UNKNOWN_MAX = 1_000;
 
+/** The other protocols offer more than Redis's rules describe, such as deleted values. */
+const REDIS_PASSWORD_ELSEWHERE =
+  'a password from redis.conf or ACL SETUSER works only on a Redis port: use a token from kvraft token create';
+
 /** Authenticates the clients of a server. All listeners share one gate. */
 export class Gate implements PrincipalHost {
   readonly refusals: Refusals;
@@ -235,6 +239,8 @@ export class Gate implements PrincipalHost {
     const checked = (matches: boolean | KvraftError): void => {
       if (matches instanceof KvraftError) done(matches);
       else if (!matches || user === undefined || hash === null) done(null);
+      else if (hash.input !== undefined && protocol !== 'redis' && peer.isOwner !== true)
+        done(unauthenticated(REDIS_PASSWORD_ELSEWHERE));
       else done({ user: name, id: user.id, by: { password: hash } });
     };
     if (hash?.input === 'none') clock.defer(() => checked(protocol === 'redis'));

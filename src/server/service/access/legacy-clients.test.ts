@@ -39,7 +39,7 @@ test('legacy clients are admitted only with the protocols and at the addresses t
   assert.deepEqual(admitted(legacy, caller({ localAddress: '203.0.113.1' })), [0, 0, 0, 0]);
   assert.deepEqual(admitted(legacy, caller({}, 'http')), [0, 0, 0, 0]);
   assert.deepEqual(admitted(legacy, caller({ isEncrypted: true }, 'http')), [1, 0, 0, 0]);
-  assert.ok(legacy.admitsUser(caller({ isEncrypted: true }, 'http'), 'app', 'redis-password'));
+  assert.ok(legacy.admitsUser(caller({ isEncrypted: true }, 'http'), 'app', 'other'));
 });
 
 test('each setting ends its part', () => {
@@ -75,12 +75,24 @@ test('a password for default ends anonymous access, as does disabling it', () =>
       assert.equal(legacyWith(scope, {}, {}, change).legacy.admitsAnonymous(caller()), false);
 });
 
-test("the password of one of Redis's administrators works only where it did", () => {
-  const { legacy } = legacyWith(SCOPE);
-  const elsewhere = caller({ isEncrypted: true }, 'http');
-  assert.ok(legacy.admitsUser(caller(), 'web', 'redis-password'));
-  assert.ok(!legacy.admitsUser(elsewhere, 'web', 'redis-password'));
-  assert.ok(legacy.admitsUser(elsewhere, 'web', 'other'));
+test('a password from Redis works only where it did, also after the end of the adoption', () => {
+  const places = [
+    caller({ isEncrypted: true }, 'http'),
+    caller({ isEncrypted: true, localAddress: '203.0.113.1' }),
+  ];
+  for (const legacyClients of [1, 0])
+    for (const user of ['web', 'worker']) {
+      const { legacy } = legacyWith(SCOPE, { legacyClients });
+      assert.ok(legacy.admitsUser(caller({ isEncrypted: true }), user, 'redis-password'));
+      for (const elsewhere of places) {
+        assert.ok(!legacy.admitsUser(elsewhere, user, 'redis-password'));
+        assert.ok(legacy.admitsUser(elsewhere, user, 'other'));
+      }
+      assert.deepEqual(
+        legacy.status?.clients.map((client) => [client.reason, client.user, client.isRefused]),
+        places.map(() => ['redis-password', user, true]),
+      );
+    }
 });
 
 test('the end of an adoption outlasts the setting legacyAccess', () => {

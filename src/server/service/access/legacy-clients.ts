@@ -1,12 +1,13 @@
 /**
  * The clients from before a cluster was adopted: those without TLS, without a login, or with the password that all of them share.
- * They are admitted only where they were before, and only until the operator ends that (docs/adr/0082-adoption.md).
+ * They are admitted only where they were before, and only until the operator ends that (docs/adr/0082-adoption.md). The passwords
+ * of Redis's other users outlast that end, but never work anywhere else.
  */
 import { DEFAULT_USER } from '../../../api/access-change.ts';
 import type { ChosenSettings, SettingValues } from '../../../api/settings.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { isLoopback, withoutMapping } from '../../../base/loopback.ts';
-import { ADMIN, type AccessView } from '../../../state/access/access.ts';
+import type { AccessView } from '../../../state/access/access.ts';
 import type { Peer } from './peer.ts';
 
 /** Where a server admits legacy clients. */
@@ -19,7 +20,7 @@ export interface LegacyScope {
 }
 
 /** What a client has yet to change. */
-export type LegacyReason = 'plaintext' | 'anonymous' | 'shared-user';
+export type LegacyReason = 'plaintext' | 'anonymous' | 'shared-user' | 'redis-password';
 
 export interface LegacyClient {
   readonly address: string;
@@ -116,12 +117,8 @@ export class LegacyClients {
       );
     const reason = reasonOf(user, credential);
     if (reason !== null) return this.#covers(caller) || this.#note(caller, reason, false);
-    // Such a user stays an administrator only until the end of the adoption, and only where its password has worked before.
-    const isProvisional =
-      credential === 'redis-password' &&
-      machine.settings.legacyClients === 1 &&
-      machine.access.users.get(user)?.roles.includes(ADMIN) === true;
-    return !isProvisional || this.#covers(caller);
+    if (credential !== 'redis-password' || this.#isInScope(caller)) return true;
+    return this.#note(caller, credential, false, user);
   }
 
   /** Lists an admitted client if it lacks a user of its own. */
@@ -147,9 +144,13 @@ export class LegacyClients {
     };
   }
 
-  #covers({ peer, protocol }: Caller): boolean {
-    const { machine, legacyScope } = this.#setup;
-    if (legacyScope === undefined || machine.settings.legacyClients === 0) return false;
+  #covers(caller: Caller): boolean {
+    return this.#setup.machine.settings.legacyClients !== 0 && this.#isInScope(caller);
+  }
+
+  #isInScope({ peer, protocol }: Caller): boolean {
+    const { legacyScope } = this.#setup;
+    if (legacyScope === undefined) return false;
     const { protocols, addresses } = legacyScope;
     const localAddress = withoutMapping(peer.localAddress ?? '');
     const isAt = (address: string): boolean =>

@@ -18,6 +18,7 @@ const REASONS: Readonly<Record<LegacyReason, string>> = {
   plaintext: 'without TLS',
   anonymous: 'without a password',
   'shared-user': 'as the user default',
+  'redis-password': 'with a Redis password that is not valid at that address or port',
 };
 
 /** A client that is refused keeps trying, or is reported again when it does. */
@@ -45,14 +46,18 @@ export const problems = {
       const refused = legacyClientsOf(running).filter(
         ({ isRefused, agoMs }) => isRefused && agoMs < REFUSED_MS,
       );
-      const remedy = running.some(({ legacy }) => legacy?.isAdmitted)
-        ? "add its protocol and the address that it connects to to legacyAccess in the servers' config.json"
-        : `admit such clients again with ${command('settings set legacyClients 1')}`;
-      return describeLegacy(refused).map((client) => ({
-        servers: [],
-        summary: `a client was refused: ${client}`,
-        nextStep: `give it TLS and a user from ${command('app add')}, or ${remedy}; this message stays for an hour`,
-      }));
+      const hasEnded = !running.some(({ legacy }) => legacy?.isAdmitted);
+      const remedyFor = ({ reason }: LegacyClient): string =>
+        hasEnded && reason !== 'redis-password'
+          ? `admit such clients again with ${command('settings set legacyClients 1')}`
+          : "add its protocol and the address that it connects to to legacyAccess in the servers' config.json";
+      return groupBy(refused, (client) => [remedyFor(client)]).flatMap(([remedy, clients]) =>
+        describeLegacy(clients).map((client) => ({
+          servers: [],
+          summary: `a client was refused: ${client}`,
+          nextStep: `give it TLS and a user from ${command('app add')}, or ${remedy}; this message stays for an hour`,
+        })),
+      );
     },
   },
   'legacy-clients': {

@@ -18,7 +18,8 @@ async function withRules(t: TestContext, rules: string) {
   const [ada, app] = [await stage.open(), await stage.open()];
   await ada.expect(['AUTH ada secret', '+OK'], [`ACL SETUSER app on >pw ${rules}`, '+OK']);
   await app.expect(['AUTH app pw', '+OK']);
-  return { stage, db, ada, app };
+  const withToken = async () => stage.cluster.client({ token: (await db.access.createToken('app')).token });
+  return { stage, db, ada, app, withToken };
 }
 
 test('key patterns apply in every database, in blocks, scripts and listings', async (t) => {
@@ -47,10 +48,10 @@ test('key patterns apply in every database, in blocks, scripts and listings', as
 });
 
 test('on other protocols, patterns grant only the Redis keys that they match', async (t) => {
-  const { stage, db, ada } = await withRules(t, '~*:own %W~w* +@all');
+  const { withToken, db, ada } = await withRules(t, '~*:own %W~w* +@all');
   await ada.expect(['MSET a:own 1 other 2 w 3', '+OK']);
   await db.put('b:own', '4');
-  const app = await stage.cluster.client({ user: 'app', password: 'pw' });
+  const app = await withToken();
   await app.get('redis/0/a:own');
   for (const key of ['redis/0/other', 'redis/0/w', 'b:own']) {
     await assert.rejects(app.get(key), { code: 'PERMISSION_DENIED' });
@@ -102,8 +103,8 @@ test('the connections of a deleted user close, and so does a subscriber that los
 });
 
 test('a watch shows only the keys that a pattern lets the user read, and ends when those change', async (t) => {
-  const { stage, ada } = await withRules(t, '~*:own %W~w* +@all');
-  const app = await stage.cluster.client({ user: 'app', password: 'pw' });
+  const { withToken, ada } = await withRules(t, '~*:own %W~w* +@all');
+  const app = await withToken();
   const { version } = await app.put('redis/0/first:own', '');
   const changes = app.watch({ prefix: 'redis/', fromVersion: version + 1 })[Symbol.asyncIterator]();
   await ada.expect(['MSET other 1 w 2', '+OK'], ['SET z:own 3', '+OK']);
@@ -134,8 +135,8 @@ test('broadcast tracking follows the key patterns, and keyspace events the chann
 });
 
 test('a user cannot give itself further passwords, or accept any', async (t) => {
-  const { stage } = await withRules(t, '+get');
-  const { access } = await stage.cluster.client({ user: 'app', password: 'pw' });
+  const { withToken } = await withRules(t, '+get');
+  const { access } = await withToken();
   assert.ok(access instanceof AccessManager);
   const { salt, hash } = await hashPassword('other');
   for (const hashes of ['any', [hash, hash]] as const)
