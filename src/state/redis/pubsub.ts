@@ -41,6 +41,8 @@ export interface Message {
   readonly payload: string;
   /** For a keyspace notification: the key in the store, which a subscriber must be allowed to read, unless a rule grants the channel. */
   readonly key: string | null;
+  /** Set if the server announces a change of the cluster. No client has published such a message. */
+  readonly isSentinelEvent?: true;
 }
 
 /** A keyspace notification. `group` is the letter of its class in `notify-keyspace-events`. */

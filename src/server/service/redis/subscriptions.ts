@@ -8,8 +8,9 @@ import {
   PATTERN,
   SUBSCRIPTIONS_TTL_MS,
   type Message,
+  type TopicKind,
 } from '../../../state/redis/pubsub.ts';
-import { ALL_PERMISSIONS } from '../../../state/access/permissions.ts';
+import { ALL_PERMISSIONS, type Permissions } from '../../../state/access/permissions.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import type { Stalls } from '../../../replication/replica/stalls/stalls.ts';
 import type { Principal } from '../access/principal.ts';
@@ -28,11 +29,15 @@ const RENEW_EVERY_MS = SUBSCRIPTIONS_TTL_MS / 4;
 const PART_BYTES_MAX = 256 * 1_024;
 const COUNT_OVERHEAD_BYTES = 64;
 
-/** The channels that Sentinel clients subscribe to. They need no permission. */
-export const FAILOVER_CHANNELS: readonly string[] = [
+/** The channels that Sentinel clients subscribe to. */
+const FAILOVER_CHANNELS: readonly string[] = [
   ...['+switch-master', '+sdown', '-sdown', '+odown', '-odown', '+slave', '+sentinel', '+reboot'],
   ...['+slave-reconf-done', '+replica-reconf-done'],
 ];
+
+/** Whether a user can subscribe to a channel for its Sentinel events, without a permission. One who has only ACL rules needs a rule, as in Redis. */
+export const isOpenChannel = (permissions: Permissions, kind: TopicKind, channel: string): boolean =>
+  kind === CHANNEL && !permissions.hasOnlyRules && FAILOVER_CHANNELS.includes(channel);
 
 /** Whether a subscription to the topic receives some of the `FAILOVER_CHANNELS`. */
 export function isFailoverTopic(topic: string): boolean {
@@ -325,16 +330,17 @@ export class Subscriptions {
 
   /** A pattern skips the channels that the user cannot read. A subscriber that has lost its login or its channel is closed. */
   #deliverTo(subscribers: Iterable<Subscriber>, message: Message, pattern: string | null): void {
-    const { channel, key } = message;
-    const guardedBy = FAILOVER_CHANNELS.includes(channel) ? null : channelKey(channel);
+    const { kind, channel, key } = message;
+    const guardedBy = channelKey(channel);
     const deliver = (subscriber: Subscriber): void => {
       const { principal } = subscriber;
       const permissions = principal.enforcedPermissions ?? ALL_PERMISSIONS;
-      const isReadable = guardedBy === null || permissions.mayUse('read', guardedBy);
-      if (!principal.isAuthenticated || (!isReadable && pattern === null)) subscriber.kill();
+      const isReadable = permissions.mayUse('read', guardedBy);
+      const isOpen = !isReadable && isOpenChannel(permissions, kind, channel);
+      if (!principal.isAuthenticated || (!isReadable && !isOpen && pattern === null)) subscriber.kill();
       else if (
-        isReadable &&
-        (key === null || permissions.mayUse('read', key) || permissions.matchesChannel(channelKey(channel)))
+        (isReadable || (isOpen && message.isSentinelEvent === true)) &&
+        (key === null || permissions.mayUse('read', key) || permissions.matchesChannel(guardedBy))
       ) {
         subscriber.deliver(message, pattern);
         this.#unflushed.add(subscriber);

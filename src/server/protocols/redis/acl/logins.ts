@@ -2,7 +2,7 @@
 import { DEFAULT_USER, ruleRoleOf } from '../../../../api/access-change.ts';
 import type { AccessView } from '../../../../state/access/access.ts';
 import { CHANNEL, channelKey, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.ts';
-import { FAILOVER_CHANNELS } from '../../../service/redis/subscriptions.ts';
+import { isOpenChannel } from '../../../service/redis/subscriptions.ts';
 import type { RedisClient } from '../redis-client.ts';
 import type { ConfiguredAcl } from './configured.ts';
 import { admitsLogin } from './own-rules.ts';
@@ -34,10 +34,14 @@ export function isRevoked({ login, principal, topics, setup }: RedisClient): boo
   if (login?.lasts === true && setup.service.gate.access.users.get(login.user)?.id !== login.id) return true;
   const permissions = topics && principal.enforcedPermissions;
   if (topics === null || permissions?.hasRules !== true) return false;
-  const isAllowed = (channel: string): boolean =>
-    FAILOVER_CHANNELS.includes(channel) || permissions.mayUse('read', channelKey(channel));
+  const areAllowed = (kind: typeof CHANNEL | typeof SHARD_CHANNEL): boolean =>
+    [...topics[kind]].every(
+      (channel) =>
+        isOpenChannel(permissions, kind, channel) || permissions.mayUse('read', channelKey(channel)),
+    );
   return (
-    ![...topics[CHANNEL], ...topics[SHARD_CHANNEL]].every(isAllowed) ||
+    !areAllowed(CHANNEL) ||
+    !areAllowed(SHARD_CHANNEL) ||
     ![...topics[PATTERN]].every((pattern) => permissions.maySubscribe(pattern))
   );
 }

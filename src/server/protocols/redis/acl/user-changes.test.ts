@@ -102,6 +102,28 @@ test('the connections of a deleted user close, and so does a subscriber that los
   assert.equal(await app.next(), CLOSED);
 });
 
+test('the channels of Sentinel events obey channel rules', async (t) => {
+  const { ada, app } = await withRules(t, '~* &+sdown +@all');
+  await app.expect(['SUBSCRIBE +switch-master', DENIED], ['SUBSCRIBE +sdown', /subscribe/]);
+  await ada.expect(['ACL SETUSER app resetchannels', '+OK']);
+  assert.equal(await app.next(), CLOSED);
+});
+
+test('a user with prefixes can subscribe to Sentinel events, but gets nothing that clients publish there', async (t) => {
+  const { stage, db, ada } = await withRules(t, '+@all');
+  await db.access.setRole('news', { read: ['redis/channels/news'] });
+  await db.access.setUser('reader', { password: 'pw', roles: ['news'] });
+  const reader = await stage.open();
+  await reader.expect(
+    ['AUTH reader pw', '+OK'],
+    ['SSUBSCRIBE +switch-master', DENIED],
+    ['SUBSCRIBE +switch-master', /subscribe/],
+    ['SUBSCRIBE news', /subscribe/],
+  );
+  await ada.expect(['PUBLISH +switch-master secret', /^:/], ['PUBLISH news public', ':1']);
+  assert.match(await reader.next(), /public$/);
+});
+
 test('a watch shows only the keys that a pattern lets the user read, and ends when those change', async (t) => {
   const { withToken, ada } = await withRules(t, '~*:own %W~w* +@all');
   const app = await withToken();

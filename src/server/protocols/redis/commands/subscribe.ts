@@ -12,10 +12,11 @@ import {
   type Message,
   type TopicKind,
 } from '../../../../state/redis/pubsub.ts';
+import { ALL_PERMISSIONS } from '../../../../state/access/permissions.ts';
 import { copyText } from '../../../../api/redis/encoding.ts';
 import { encodeReply, type Reply, type RespVersion } from '../../../../api/redis/reply.ts';
 import { AUTHENTICATED, type AccessRequest, type ReadView } from '../../../service/kv-service.ts';
-import { FAILOVER_CHANNELS, isFailoverTopic } from '../../../service/redis/subscriptions.ts';
+import { isFailoverTopic, isOpenChannel } from '../../../service/redis/subscriptions.ts';
 import {
   NO_LOGIN,
   type ResultOrTask,
@@ -53,7 +54,7 @@ function confirmation(client: RedisClient, verb: string, kind: TopicKind, name: 
 }
 
 /** A pattern delivers only the channels that the user can read. */
-function accessOf(kind: TopicKind, names: readonly string[]): AccessRequest {
+function accessOf({ principal }: RedisClient, kind: TopicKind, names: readonly string[]): AccessRequest {
   if (kind === PATTERN)
     return {
       type: 'range',
@@ -63,7 +64,8 @@ function accessOf(kind: TopicKind, names: readonly string[]): AccessRequest {
       action: 'subscribe',
       redis: { patterns: names },
     };
-  const channels = names.filter((name) => !FAILOVER_CHANNELS.includes(name));
+  const permissions = principal.enforcedPermissions ?? ALL_PERMISSIONS;
+  const channels = names.filter((name) => !isOpenChannel(permissions, kind, name));
   return channels.length === 0
     ? AUTHENTICATED
     : { type: 'keys', keys: channels.map(channelKey), action: 'subscribe', redis: {} };
@@ -79,7 +81,7 @@ function subscribe(client: RedisClient, kind: TopicKind, names: readonly string[
     return subscribeAsGuest(client, kind, names);
   client.isAuthorizing = true;
   return (done) =>
-    setup.service.authorize(principal, accessOf(kind, names), client.deadlineMs, (denial) => {
+    setup.service.authorize(principal, accessOf(client, kind, names), client.deadlineMs, (denial) => {
       client.isAuthorizing = false;
       if (denial !== null || client.isGone) return done(denial);
       const { guests } = setup.monitor;

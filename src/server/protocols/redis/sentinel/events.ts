@@ -30,6 +30,7 @@ const words = ({ host, port }: Endpoint): string => `${host} ${port}`;
 export class SentinelEvent implements Message {
   readonly kind = CHANNEL;
   readonly key = null;
+  readonly isSentinelEvent = true;
   readonly channel: string;
   readonly payload: string;
   readonly describe: Describe;
