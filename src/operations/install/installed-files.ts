@@ -19,6 +19,9 @@ export interface Merged {
   readonly notes: readonly string[];
 }
 
+/** The fingerprints of the CAs that a rotation has withdrawn from a bundle. They identify a machine that has missed the rotation. */
+export const RETIRED_CAS_FILE = 'retired-cas';
+
 export const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
 const versionOf = (files: Files): number => Number(files[KEYS_VERSION_FILE]) || 0;
 
@@ -34,7 +37,7 @@ function secretsIn(files: Files): string[] {
 const sharesSecret = (installed: Files, files: Files): boolean =>
   secretsIn(files).some((secret) => secretsIn(installed).includes(secret));
 
-/** Whether both directories have CAs, and none in common. */
+/** Whether both directories have CAs, and none in common, even among those that the bundle had earlier. */
 export const hasOtherCa = (installed: Files, files: Files): boolean => sharesCa(installed, files) === false;
 
 /** Whether the commands of a cluster's directory keep both directories up to date. They can replace all secrets at once. */
@@ -61,7 +64,8 @@ function sharesCa(installed: Files, files: Files): boolean | null {
       throw invalid('ca.pem in the bundle contains no PEM certificate, or a truncated one');
     }
   }) as [string[], string[]];
-  return before.length > 0 && after.length > 0 ? after.some((each) => before.includes(each)) : null;
+  if (before.length === 0 || after.length === 0) return null;
+  return [...after, ...textIn(files, RETIRED_CAS_FILE).split(/\s+/)].some((each) => before.includes(each));
 }
 
 export const isOutdated = (installed: Files, { files }: Bundle): boolean =>

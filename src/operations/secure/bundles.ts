@@ -5,6 +5,7 @@
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { applyEdits, modify, parse } from 'jsonc-parser';
+import { orNull } from '../../base/or-null.ts';
 import { invalid } from '../../common/errors.ts';
 import { decodeLeniently } from '../../common/input/text.ts';
 import { withVariables } from '../../common/input/variables.ts';
@@ -21,6 +22,7 @@ import { certificatesIn } from '../../common/tls/certificates.ts';
 import { variablesOf } from '../config/client-directory.ts';
 import type { Files } from '../config/new-config.ts';
 import { ADOPTION_FILE, type Adoption } from '../install/adoption-file.ts';
+import { RETIRED_CAS_FILE } from '../install/installed-files.ts';
 import { clientDirectory, replace, serverDirectory, serversText } from './cluster-directory.ts';
 
 export const readText = (directory: string, name: string): string =>
@@ -59,6 +61,19 @@ export const nextVersion = (root: string): number =>
 export function replaceKeys(directory: string, files: Files, version: number): void {
   for (const [name, text] of Object.entries(files)) replace(directory, name, text);
   replace(directory, KEYS_VERSION_FILE, `${version}\n`);
+}
+
+/** Makes a bundle or a client's directory trust exactly these CAs, and records those that it trusted before. */
+export function replaceAuthorities(directory: string, pem: string, version: number): void {
+  const textOf = (name: string): string =>
+    existsSync(join(directory, name)) ? readText(directory, name) : '';
+  const before = textOf('ca.pem');
+  if (before === pem) return;
+  const kept = new Set(fingerprintsOf(pem));
+  const withdrawn = (orNull(() => fingerprintsOf(before)) ?? []).filter((each) => !kept.has(each));
+  const retired = new Set([...(textOf(RETIRED_CAS_FILE).match(/\S+/g) ?? []), ...withdrawn]);
+  const record = retired.size === 0 ? {} : { [RETIRED_CAS_FILE]: `${[...retired].join('\n')}\n` };
+  replaceKeys(directory, { ...record, 'ca.pem': pem }, version);
 }
 
 /** A server's entry, with the names that `kvraft init` uses. */

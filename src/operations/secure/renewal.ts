@@ -9,7 +9,14 @@ import { refused } from '../refused.ts';
 import { newSecret, SECRET_FILE } from '../config/new-config.ts';
 import { Authorities } from './authorities.ts';
 import { keyText, newKey, readCertificate, readKey } from './authority.ts';
-import { clientDirectories, newestBundle, nextVersion, readText, replaceKeys } from './bundles.ts';
+import {
+  clientDirectories,
+  newestBundle,
+  nextVersion,
+  readText,
+  replaceAuthorities,
+  replaceKeys,
+} from './bundles.ts';
 import { clientDirectory, replace, serverCertificate, serverDirectory } from './cluster-directory.ts';
 import { installStep } from './instructions.ts';
 import { ManagedCluster, type LocatedCluster } from './managed-cluster.ts';
@@ -99,9 +106,7 @@ function trust(cluster: ManagedCluster, pem: string, done: string): Promise<Name
   const { root, servers } = cluster;
   const directories = [...servers.map(({ id }) => serverDirectory(root, id)), ...clientDirectories(root)];
   const version = nextVersion(root);
-  for (const directory of directories)
-    if (!existsSync(join(directory, 'ca.pem')) || readText(directory, 'ca.pem') !== pem)
-      replaceKeys(directory, { 'ca.pem': pem }, version);
+  for (const directory of directories) replaceAuthorities(directory, pem, version);
   return cluster.push(['ca'], done);
 }
 
