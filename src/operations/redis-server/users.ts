@@ -109,6 +109,13 @@ async function setPrefixUsers(
   return roles.map(({ name }) => name);
 }
 
+/** Removes a role that the configuration no longer has. Its users lose it first, because it can restrict them. */
+async function withdrawRole(role: string, { users }: AccessView, access: AccessManager): Promise<void> {
+  for (const [name, { roles }] of [...users])
+    if (roles.includes(role)) await access.setUser(name, { roles: roles.filter((other) => other !== role) });
+  await access.removeRole(role);
+}
+
 /** Resolves with the roles that the users need besides their own. */
 async function setRuleUsers(
   { server, translation, configured }: UserParts,
@@ -122,7 +129,7 @@ async function setRuleUsers(
   const isNeeded = rename.length > 0;
   if (isNeeded && !isDeepStrictEqual(stored, grants))
     await access.change({ action: 'set-role', role: RENAMING_ROLE, grants });
-  if (!isNeeded && stored !== undefined) await access.removeRole(RENAMING_ROLE);
+  if (!isNeeded && stored !== undefined) await withdrawRole(RENAMING_ROLE, server.access, access);
   const derive = async (digest: string, salt: Buffer): Promise<string> =>
     (await hashPassword(digest, salt)).hash;
   const sets = new PasswordSets(server.access, derive, configured.digests);
@@ -173,7 +180,8 @@ export async function setUsers(parts: UserParts, { access }: Client): Promise<vo
   await setOperator(parts, access);
   const needed = await (supports(server.release, 'aclRules') ? setRuleUsers : setPrefixUsers)(parts, access);
   for (const role of [...server.access.roles.keys()])
-    if (role.startsWith(CONFIGURED_ROLE_PREFIX) && !needed.includes(role)) await access.removeRole(role);
+    if (role.startsWith(CONFIGURED_ROLE_PREFIX) && !needed.includes(role))
+      await withdrawRole(role, server.access, access);
   if (!server.access.isOn) await access.enable();
   // A new load has replaced all users.
   if (before.size > 0) warnOfDiscarded(parts, before);

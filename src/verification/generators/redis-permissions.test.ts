@@ -2,10 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { AccessChange } from '../../api/access-change.ts';
+import { databasePrefix } from '../../api/redis/request.ts';
 import { createPrng } from '../../base/prng.ts';
 import { RELEASE, releaseOf } from '../../common/releases.ts';
 import { commands } from '../../state/redis/table.ts';
 import { largeCase } from '#test/support/full.js';
+import { drawRole, isNamed } from '#test/support/policy/generated-roles.js';
 import { Redis } from '#test/support/state/redis/redis.js';
 import { RedisCommands } from './redis-commands.ts';
 
@@ -54,6 +56,41 @@ test('no command lets a user change a key or a function outside its permissions'
     }
   }
 });
+
+test(
+  'no command lets a user with generated roles read or change a key that they do not name',
+  largeCase,
+  () => {
+    const prefix = databasePrefix(0);
+    for (let seed = 0; seed < 6; seed++) {
+      const prng = createPrng(seed);
+      const redis = withUsers();
+      const generator = new RedisCommands(prng, { mistakes: 0, members: 4 });
+      const change = (change: AccessChange) => {
+        redis.user = 'root';
+        assert.equal(redis.client.do(redis.nowMs, { op: 'access', change }).status, 'ok');
+      };
+      for (const { name } of commands) {
+        for (const fill of ['set', 'hset', 'rpush', 'sadd', 'zadd', 'xadd'])
+          callAs(redis, 'root', ...generator.valid(fill));
+        const keys = (callAs(redis, 'root', 'keys', '*') as string[]).filter((key) => /^\w+$/.test(key));
+        const areas = { names: keys, prefixes: keys.map((key) => prefix + key) };
+        const roles = Array.from({ length: 3 }, () => drawRole(prng, areas));
+        for (const [at, grants] of roles.entries())
+          change({ action: 'set-role', role: `drawn-${at}`, grants });
+        change({ action: 'set-user', user: 'reader', roles: roles.map((_, at) => `drawn-${at}`) });
+        const dumpsOf = (names: string[]) => names.map((key) => callAs(redis, 'root', 'dump', key));
+        const unwritable = keys.filter((key) => !isNamed(roles, 'write', prefix + key));
+        const [args, before] = [generator.valid(name), dumpsOf(unwritable)];
+        const describe = `${JSON.stringify(roles)}: ${args.join(' ')}`;
+        callAs(redis, 'reader', ...args);
+        assert.deepEqual(dumpsOf(unwritable), before, describe);
+        for (const key of keys.filter((each) => !isNamed(roles, 'read', prefix + each)))
+          assert.match(String(callAs(redis, 'reader', 'dump', key)), /NOPERM/, describe);
+      }
+    }
+  },
+);
 
 test('a script predicts the stricter rules, which begin with their cluster version', () => {
   const stricter = releaseOf('confinedWrites');

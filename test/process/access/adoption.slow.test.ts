@@ -210,7 +210,7 @@ test('a Redis keeps its data, users and clients, until the operator shuts the ol
     KVRAFT_USER: 'default',
     KVRAFT_PASSWORD: 'old',
   });
-  assert.match(asDefault.stderr, /does not admit the user default/);
+  assert.match(asDefault.stderr, /works only on a Redis port/);
 
   const lingering = service.client({ password: 'old' });
   await lingering.ping();

@@ -5,7 +5,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
 import { limits } from '#dist/common/limits.js';
-import type { AccessChange } from '#dist/api/access-change.js';
+import { createPrng } from '#dist/base/prng.js';
+import type { AccessChange, Grants } from '#dist/api/access-change.js';
 import { table } from '#dist/api/operations.js';
 import { databasePrefix } from '#dist/api/redis/request.js';
 import { MemcachedLine } from '#dist/server/protocols/memcached/wire/memcached-line.js';
@@ -24,6 +25,7 @@ import {
   type Verdict,
 } from '../../support/policy/entry.ts';
 import { pages } from '../../support/policy/etcd.ts';
+import { drawRole, isNamed } from '../../support/policy/generated-roles.ts';
 import { http, HttpConnection } from '../../support/policy/http.ts';
 import { httpRedis, rpcRedis } from '../../support/policy/redis-blocks.ts';
 import { redisChannels, redisCommandNames, redisKeys } from '../../support/policy/redis.ts';
@@ -74,6 +76,8 @@ interface Scenario {
   readonly rank: (entry: Entry<Disposable>) => Rank | null;
   /** The user's role, instead of the one that is named like the rank. */
   readonly role?: string;
+  /** Likewise, with other roles for each request. */
+  readonly rolesFor?: (name: string) => readonly string[];
   readonly area?: string;
   readonly keyBytes?: number;
   readonly valueBytes?: number;
@@ -105,7 +109,7 @@ type Planned = Pick<Attempt, 'name' | 'entry' | 'rank'>;
 
 async function prepare(
   planned: readonly Planned[],
-  { area = 'data/', keyBytes = 40, valueBytes = 20, role }: Scenario,
+  { area = 'data/', keyBytes = 40, valueBytes = 20, role, rolesFor }: Scenario,
   keyPrefix: string,
 ): Promise<Attempt[]> {
   const drafts = planned.map((plan) => {
@@ -121,8 +125,10 @@ async function prepare(
     };
   });
   await server.root.change(
-    ...drafts.flatMap(({ user, rank, token, entry, scratch, prefix }): AccessChange[] => [
-      ...(rank === 'nothing' ? [] : [setPassword(user, PASSWORD, [role ?? rank]), token.change]),
+    ...drafts.flatMap(({ name, user, rank, token, entry, scratch, prefix }): AccessChange[] => [
+      ...(rank === 'nothing'
+        ? []
+        : [setPassword(user, PASSWORD, rolesFor?.(name) ?? [role ?? rank]), token.change]),
       ...(entry.needs === 'admin'
         ? [setRole(scratch, { read: [prefix] }), setPassword(scratch, PASSWORD, [scratch])]
         : []),
@@ -279,6 +285,66 @@ const revocations: Readonly<Record<string, (attempt: Attempt) => AccessChange>> 
   'user removed': ({ user }) => ({ action: 'remove-user', user }),
 };
 
+const GENERATED_ROLES = 12;
+const GENERATED_SEEDS = 3;
+
+/**
+ * Sends each request as a user with generated roles, and again after an administrator has tried to remove half of all roles. No request
+ * can reach a key that the user's roles do not name, or succeed only the second time.
+ */
+async function runGenerated(protocol: Protocol, seed: number): Promise<void> {
+  const prng = createPrng(seed);
+  const { keyPrefix = databasePrefix(0) } = protocol;
+  // The other protocols name the keys of Redis, so that patterns apply.
+  const area = protocol.keyPrefix === undefined ? `${keyPrefix}data/` : 'data/';
+  const names = ['data/', 'data/', 'd', 'other/'];
+  const prefixes = [...names.map((name) => keyPrefix + name), 'data/', `${databasePrefix(1)}data/`];
+  const roles = new Map<string, Grants>();
+  while (roles.size < GENERATED_ROLES)
+    roles.set(`generated-${++serial}`, drawRole(prng, { prefixes, names }));
+  await server.root.change(...Array.from(roles, ([name, grants]) => setRole(name, grants)));
+  const drawn = new Map(
+    Object.keys(protocol.entries).map((name) => [name, [...roles.keys()].filter(() => prng.chance(0.2))]),
+  );
+  const rolesFor = (name: string): string[] => drawn.get(name)?.filter((role) => roles.has(role)) ?? [];
+  const users: string[] = [];
+  const denied = new Set<string>();
+  const scenario: Scenario = {
+    area,
+    rolesFor,
+    rank: ({ needs }) => (needs === 'nothing' ? null : 'login'),
+    check({ verdict, text }, { name, user, entry, fixture, has }) {
+      users.push(user);
+      const own = rolesFor(name).map((role) => roles.get(role) as Grants);
+      const [reads, writes] = [isNamed(own, 'read', fixture.key), isNamed(own, 'write', fixture.key)];
+      // As in Redis, a pattern for writing also lets a command learn that a key exists, and its size.
+      const mayPass = { admin: false, write: writes, read: reads || (writes && !has('shows-value')) };
+      const wasDenied = denied.has(name);
+      if (verdict === 'denied') denied.add(name);
+      const fault =
+        !reads && text.includes(STORED) && shows(text.replaceAll(fixture.key, ''), fixture) !== null
+          ? 'the reply shows the value'
+          : verdict === 'denied'
+            ? null
+            : ((!reads && !writes ? shows(text, fixture) : null) ??
+              (mayPass[entry.needs as keyof typeof mayPass] === false ? 'not denied' : null) ??
+              // Every user without roles has the requests that need only a login.
+              (wasDenied && entry.needs !== 'login' ? 'allowed by the removal of a role' : null));
+      return fault && `${fault} with ${JSON.stringify(own)}`;
+    },
+  };
+  await run(protocol, scenario);
+  using operator = await http.connect(server.ports, server.login);
+  for (const role of [...roles.keys()].filter(() => prng.chance(0.5))) {
+    const { status, body } = await operator.exchange('POST', '/v1/access', { op: 'remove-role', role });
+    if (status < 300) roles.delete(role);
+    else assert.match(body, /would gain permissions/);
+  }
+  await run(protocol, scenario);
+  await server.root.change(...users.map((user) => ({ action: 'remove-user', user }) as const));
+  await server.root.change(...Array.from(roles.keys(), (role) => ({ action: 'remove-role', role }) as const));
+}
+
 for (const protocol of protocols) {
   describe(protocol.name, () => {
     test('succeeds with the least permission that it needs', () =>
@@ -294,6 +360,11 @@ for (const protocol of protocols) {
     test('is denied with any lesser permission', async () => {
       for (const rank of ranks.slice(1, -1))
         await runRefused(protocol, { rank: ({ needs }) => (atLeast(rank, needs) ? null : rank) }, 'denied');
+    });
+
+    test('gives generated users nothing outside their roles, and nothing more when a role is removed', async () => {
+      for (let seed = 0; seed < GENERATED_SEEDS; seed++)
+        await runGenerated(protocol, seed * protocols.length + protocols.indexOf(protocol));
     });
 
     test('allows backups with the backup permission, and nothing else', async () => {

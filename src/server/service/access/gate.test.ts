@@ -196,6 +196,25 @@ test('users can change their own password, but not that of others', () => {
   assert.equal(may({ action: 'switch', on: false }), false);
 });
 
+test('a role cannot be removed while it restricts the other roles of a user', () => {
+  for (const [more, isRefused] of [
+    [{ deny: ['flushall'] }, true],
+    [{ rules: ['+@read'] }, true],
+    [{ rules: ['~*', '+@all'] }, false],
+  ] as const) {
+    const bench = new Bench();
+    const ada = bench.gate.principal();
+    bench.enter(ada, { user: 'ada', password: 'secret' });
+    const ops = [{ op: 'access', change: { action: 'remove-role', role: 'limit' } }] as const;
+    const isRemovable = (...roles: string[]): boolean => {
+      bench.change({ action: 'set-user', user: 'app', roles });
+      return bench.service.check(ada, { type: 'write', ops }) === null;
+    };
+    bench.change({ action: 'set-role', role: 'limit', grants: { read: [], write: [], manage: [], ...more } });
+    assert.deepEqual([isRemovable('app', 'limit'), isRemovable('limit')], [!isRefused, true]);
+  }
+});
+
 test('only administrators can change quotas', () => {
   const bench = new Bench();
   bench.change({ action: 'set-role', role: 'app', grants: { read: [], write: [], manage: ['app/'] } });

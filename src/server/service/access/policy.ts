@@ -2,7 +2,12 @@ import { decodeUtf8 } from '../../../base/byte-strings.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { excessOf, isQuotaChange, type KeyRange } from '../../../api/access-change.ts';
 import { AWAITING_RESTORE, type AccessView } from '../../../state/access/access.ts';
-import { commandDenial, patternDenial, type Permissions } from '../../../state/access/permissions.ts';
+import {
+  commandDenial,
+  isRestrictive,
+  patternDenial,
+  type Permissions,
+} from '../../../state/access/permissions.ts';
 import { keyTooLong, longestKeyOf } from '../../../state/format/key-sizes.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import { readsBack, rowOf, tooNew } from '../../../api/operations.ts';
@@ -380,10 +385,13 @@ function switchDenial(principal: Principal, ops: readonly Op[]): KvraftError | n
 }
 
 /** Checked after permissions, because a change can be derived from a user or role that the principal is not allowed to see. */
-function invalidChange(ops: readonly Op[], { roles }: AccessView): KvraftError | null {
+function invalidChange(ops: readonly Op[], access: AccessView): KvraftError | null {
+  const { roles } = access;
   for (const op of ops) {
     if (op.op !== 'access' || op.change === null) continue;
     const { change } = op;
+    const widening = change.action === 'remove-role' ? wideningBy(change.role, access) : null;
+    if (widening !== null) return widening;
     const { deny = [], allow = [], rules = [] } = change.action === 'set-role' ? change.grants : {};
     // ACL SETUSER also accepts the commands of Redis that kvraft lacks, and an edit of the role must be able to keep them.
     const kept = new Set(change.action === 'set-role' ? roles.get(change.role)?.rules : []);
@@ -391,6 +399,19 @@ function invalidChange(ops: readonly Op[], { roles }: AccessView): KvraftError |
     const fault = excessOf(change) ?? undeniable(deny) ?? unallowable(allow) ?? unknownRule(added);
     if (fault !== null) return fault;
   }
+  return null;
+}
+
+/** Refuses to remove a role that restricts the other roles of a user, who would gain permissions. */
+function wideningBy(role: string, { roles, users }: AccessView): KvraftError | null {
+  const grants = roles.get(role);
+  if (grants === undefined || !isRestrictive(grants)) return null;
+  for (const [name, user] of users)
+    if (user.roles.includes(role) && user.roles.some((other) => other !== role))
+      return new KvraftError(
+        'INVALID_ARGUMENT',
+        `the role ${JSON.stringify(role)} restricts the commands of the user ${JSON.stringify(name)}, who would gain permissions without it: first change the roles of that user`,
+      );
   return null;
 }
 

@@ -18,7 +18,8 @@ async function withRules(t: TestContext, rules: string) {
   const [ada, app] = [await stage.open(), await stage.open()];
   await ada.expect(['AUTH ada secret', '+OK'], [`ACL SETUSER app on >pw ${rules}`, '+OK']);
   await app.expect(['AUTH app pw', '+OK']);
-  const withToken = async () => stage.cluster.client({ token: (await db.access.createToken('app')).token });
+  const withToken = async (user = 'app') =>
+    stage.cluster.client({ token: (await db.access.createToken(user)).token });
   return { stage, db, ada, app, withToken };
 }
 
@@ -62,13 +63,13 @@ test('on other protocols, patterns grant only the Redis keys that they match', a
 });
 
 test('ACL SETUSER neither creates nor changes an administrator', async (t) => {
-  const { stage, app } = await withRules(t, '~* &* +@all');
+  const { withToken, app } = await withRules(t, '~* &* +@all');
   await app.expect(
     ['ACL SETUSER ada >mine', /^-/],
     ['ACL DELUSER ada', /^-/],
     ['ACL SETUSER b on >pw ~* &* +@all', '+OK'],
   );
-  const b = await stage.cluster.client({ user: 'b', password: 'pw' });
+  const b = await withToken('b');
   await assert.rejects(b.access.setUser('c', { roles: ['admin'] }), { code: 'PERMISSION_DENIED' });
   await assert.rejects(b.put('outside', ''), { code: 'PERMISSION_DENIED' });
 });
