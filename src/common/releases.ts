@@ -11,7 +11,7 @@ export const RELEASE = 7;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 5;
+export const DRAFT: number = 6;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -236,6 +236,8 @@ const FEATURES = {
   witnesses: 7,
   /** Changing a function library needs the permission to write all Redis keys, and HGETEX with an option needs that for its key. */
   confinedWrites: 7,
+  /** The replicated setting `redisRdbVersion`, which DUMP and snapshots follow. */
+  originFormat: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -5,6 +5,7 @@ import { atSomeServer, preferredServers, type Connector } from '../../backup/ser
 import type { Chunks } from '../../backup/storage/storage.ts';
 import { takeBackup } from '../../backup/take.ts';
 import type { FileTarget } from '../../backup/target.ts';
+import type { SettingChanges } from '../../api/settings.ts';
 import type { Client } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Progress, Reporter } from '../../common/reporter.ts';
@@ -12,6 +13,7 @@ import type { Library } from '../../state/redis/libraries.ts';
 import {
   RdbEncoder,
   versionNeededBy,
+  originOf,
   versionToWrite,
   warningForVersion,
   type RdbFormat,
@@ -50,11 +52,12 @@ export async function exportRdb(
   target: FileTarget,
   request: RdbExport,
 ): Promise<Contents & { readonly location: string }> {
-  const { prefix, options, reporter } = request;
+  const { prefix, reporter } = request;
   await using state = await SavedState.create(prefix);
   const run = { ...request, state };
   await withProgress('reading', reporter, (progress) => download(run, progress));
-  const { keys, version: needed, libraries } = await survey(run);
+  const { keys, version: needed, libraries, originVersion } = await survey(run);
+  const options = { ...request.options, originVersion };
   const version = versionToWrite(needed, options);
   const location = await withProgress('exporting', reporter, (progress) =>
     target.write(chunksOf(run, { keys, version, libraries }, progress)),
@@ -90,7 +93,7 @@ async function download(
 }
 
 /** The version is at the start of the file, so finding the oldest one that loses nothing takes a pass of its own. */
-async function survey({ state, prefix, signal }: Run): Promise<Surveyed> {
+async function survey({ state, prefix, signal }: Run): Promise<Surveyed & Pick<RdbFormat, 'originVersion'>> {
   let keys = 0;
   let version: number = VERSION.streams;
   const libraries: Library[] = [];
@@ -98,14 +101,22 @@ async function survey({ state, prefix, signal }: Run): Promise<Surveyed> {
   const onLibrary = REDIS_PREFIX.startsWith(prefix)
     ? (library: Library) => void libraries.push(library)
     : undefined;
-  for await (const values of savedValues(await state.open(), prefix, onLibrary)) {
+  let originVersion: string | undefined;
+  const onSettings = ({ redisRdbVersion }: SettingChanges): void =>
+    void (originVersion = originOf(redisRdbVersion ?? 0));
+  for await (const values of savedValues(await state.open(), prefix, onLibrary, onSettings)) {
     stopIfAborted(signal);
     for (const value of values) {
       keys++;
       version = Math.max(version, versionNeededBy(value));
     }
   }
-  return { keys, version: libraries.length > 0 ? Math.max(version, VERSION.functions) : version, libraries };
+  return {
+    keys,
+    version: libraries.length > 0 ? Math.max(version, VERSION.functions) : version,
+    libraries,
+    originVersion,
+  };
 }
 
 async function* chunksOf(

@@ -1,10 +1,12 @@
 /** Reads the Redis keys of a backup or a held state in the form that an RDB file is parsed into. */
 import type { KeyPart } from '../../api/redis/rdb/items.ts';
+import type { SettingChanges } from '../../api/settings.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import { DEFAULT_DATABASES, redisKeyOf } from '../../api/collections/commands.ts';
 import { isPartFull, rowBytes, type Row } from '../../api/collections/read.ts';
 import { decodeReserved, RESERVED_KEY, type BackupEntry } from '../../state/backup/backup-block.ts';
 import { wallTimeOf, type BackupHead } from '../../state/backup/format.ts';
+import { REPLICATED_SETTINGS_KEY, savedSettings } from '../../state/cluster/settings.ts';
 import { collectionType, rawValue, storedExpiryMs } from '../../state/format/records.ts';
 import { namespaces } from '../../state/format/namespaces.ts';
 import type { Collection } from '../../state/redis/collection.ts';
@@ -29,6 +31,7 @@ export async function* savedValues(
   file: SavedBlocks,
   prefix: string,
   onLibrary?: (library: Library) => void,
+  onSettings?: (settings: SettingChanges) => void,
 ): AsyncGenerator<Iterable<SavedValue>, void> {
   using collections = new SavedCollections(file.head);
   const { clock } = collections;
@@ -37,6 +40,7 @@ export async function* savedValues(
   function* valuesIn(entries: readonly BackupEntry[]): Generator<SavedValue, void> {
     for (const [stored, record] of entries) {
       if (stored === RESERVED_KEY) databases = decodeReserved(record) ?? DEFAULT_DATABASES;
+      if (stored === REPLICATED_SETTINGS_KEY) onSettings?.(savedSettings(record) ?? {});
       const library = onLibrary && decodeLibrary(stored, record);
       if (library) onLibrary(library);
       // The pages of a collection precede its record.

@@ -1,10 +1,13 @@
 /** Decides at each start whether to load Redis's files, and loads them. */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { RdbError } from '../../api/redis/rdb/format.ts';
+import { RdbError, VERSION } from '../../api/redis/rdb/format.ts';
 import { counted } from '../../base/counted.ts';
 import type { Logger } from '../../base/logger.ts';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { settingOf } from '../../client/databases.ts';
+import type { Client } from '../../client/index.ts';
+import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
+import { supports } from '../../common/releases.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { lacksSpace } from '../../replication/store/backend.ts';
 import { recordReplacement } from '../../server/members/replicaof/member-record.ts';
@@ -192,4 +195,22 @@ export async function recordLoad(
   volume.recordSync({ files, names, version, rdbVersion, isWriteBack: false, loaded });
   recordReplacement(volume);
   volume.unmark('loading');
+}
+
+/** Makes the dumps of all members readable for the Redis whose files this volume has loaded, unless an administrator has chosen a format. */
+export async function shareOrigin(
+  client: Client,
+  { volume, logger }: Pick<LoadParts, 'volume' | 'logger'>,
+  release: number,
+): Promise<void> {
+  const { rdbVersion } = volume.record;
+  if (rdbVersion === undefined || !supports(release, 'originFormat')) return;
+  if ((await settingOf(client, 'redisRdbVersion')) !== 0) return;
+  try {
+    await client.settings.set('redisRdbVersion', Math.min(Number(rdbVersion), VERSION.redisMax));
+  } catch (error) {
+    // A server with a full disk must start, so that clients can delete keys.
+    if (!hasCode(error, 'NO_SPACE')) throw error;
+    logger.warn({}, `cannot set redisRdbVersion before the next start: ${messageOf(error)}`);
+  }
 }

@@ -154,7 +154,7 @@ export async function rdbVersionOf(
   const hasManifest = files.some(({ name }) => name.endsWith('.manifest'));
   const newest = Math.max(hasManifest ? VERSION.streamCounters : VERSION.streams, ...versions);
   const isUnknown = files.length === 0 || newest === VERSION.activeTimes || isValkey(newest);
-  return isUnknown ? undefined : String(Math.min(newest, VERSION.fieldTtls));
+  return isUnknown ? undefined : String(newest);
 }
 
 /** Returns the file that Redis would load, or null. Throws if that would leave newer data behind. */

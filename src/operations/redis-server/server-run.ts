@@ -22,7 +22,7 @@ import { launch } from '../serve/launch.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
 import type { ConfiguredUsers } from './configured-users.ts';
 import { applyDatabases, prepareDatabases } from './databases.ts';
-import { load, loadFailure, recordLoad, type LoadPlan } from './first-load.ts';
+import { load, loadFailure, recordLoad, shareOrigin, type LoadPlan } from './first-load.ts';
 import { LoadProgress } from './load-progress.ts';
 import { startMember, type Launcher, type MemberSetup, type Run } from './member-start.ts';
 import { redisSource } from './own-server.ts';
@@ -220,6 +220,7 @@ export async function startRun(parts: RunParts): Promise<Run> {
     await asOwner(server, async (client) => {
       await applyDatabases(client, server.release, translation.databases, logger);
       await setUsers(setup, client);
+      await shareOrigin(client, setup, server.release);
     });
     await server.configureRedis(settings);
   };
@@ -242,7 +243,10 @@ export async function startRun(parts: RunParts): Promise<Run> {
     volume.mark('not-ready');
     await server.serveRedis(settings, waiting);
     await load(file, toLoad, setup, progress.reporter);
-    await asOwner(server, (client) => applyDatabases(client, server.release, translation.databases, logger));
+    await asOwner(server, async (client) => {
+      await applyDatabases(client, server.release, translation.databases, logger);
+      await shareOrigin(client, setup, server.release);
+    });
     await server.configureRedis(settings);
     if (phase === 'starting') phase = 'serving';
     waiting.loaded();

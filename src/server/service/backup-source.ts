@@ -9,6 +9,7 @@ import type { HoldOutcome, ReadOutcome, StateHolder } from '../../replication/re
 import { StateBackup } from '../../state/backup/backup.ts';
 import { StateDump, type DumpOptions } from '../../state/backup/dump.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
+import { listpackFormFor, originOf } from '../../state/redis/rdb-encoder.ts';
 import type { Authorizer } from './access/authorizer.ts';
 import type { Principal } from './access/principal.ts';
 import type { AccessRequest } from './requests.ts';
@@ -65,13 +66,42 @@ export class BackupSource {
     done: (dump: StateDump | KvraftError) => void,
     isStale = false,
   ): void {
-    const { clock, memory } = this.#parts;
+    this.#openDump(principal, () => options, done, isStale);
+  }
+
+  /** Like `openDump`, for a client that can neither choose a format nor get a warning. */
+  openSyncDump(
+    principal: Principal,
+    omitsKeys: boolean,
+    done: (dump: StateDump | KvraftError) => void,
+  ): void {
+    const optionsFor = (origin: string | undefined) => ({
+      omitsKeys,
+      rdbListpacks: listpackFormFor(origin),
+      keepsLibraries: true,
+    });
+    this.#openDump(principal, optionsFor, done, false);
+  }
+
+  #openDump(
+    principal: Principal,
+    optionsFor: (originVersion: string | undefined) => DumpOptions,
+    done: (dump: StateDump | KvraftError) => void,
+    isStale: boolean,
+  ): void {
+    const { machine, clock, memory } = this.#parts;
     this.#hold(
       principal,
       DUMP,
       isStale,
       clock.monotonicMs() + limits.pinMsMax,
-      ({ state, stampMs }) => new StateDump(state, stampMs, clock.wallMs(), options, memory),
+      ({ state, stampMs }) => {
+        // Before the read barrier, a follower can still have an earlier value.
+        const origin = originOf(machine.settings.redisRdbVersion);
+        const options = optionsFor(origin);
+        const format = { ...options, originVersion: options.originVersion ?? origin };
+        return new StateDump(state, stampMs, clock.wallMs(), format, memory);
+      },
       done,
     );
   }

@@ -85,7 +85,7 @@ export class StateDump {
       if (live === null) yield NOTHING;
       else this.#count(live);
     }
-    totals.rdbVersion = versionToWrite(totals.neededRdbVersion, format);
+    totals.rdbVersion = versionToWrite(totals.neededRdbVersion, format, libraries.length);
     const encoder = new RdbEncoder(totals.rdbVersion, this.#wallTimeMs, format.rdbListpacks);
     yield* encoder.addLibraries(libraries.splice(0));
     for (const live of omitsKeys ? [] : this.#keys.scan()) {

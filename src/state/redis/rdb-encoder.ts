@@ -26,9 +26,19 @@ export interface RdbFormat {
   readonly rdbVersion?: string | undefined;
   /** The newest version that the server of origin can read, if it is known to be a Redis. */
   readonly originVersion?: string | undefined;
+  /** If true, function libraries take precedence over an origin that has none. It is for a client that would see no warning. */
+  readonly keepsLibraries?: boolean;
   /** Without it, a stream for which the form matters is refused. */
   readonly rdbListpacks?: ListpackForm | undefined;
 }
+
+/** The `originVersion` that the setting `redisRdbVersion` stands for. */
+export const originOf = (setting: number): string | undefined =>
+  setting < VERSION.streams || isValkey(setting) ? undefined : String(setting);
+
+/** The form for a client that cannot choose one. Without an origin, it is that of the version of Redis that the server reports. */
+export const listpackFormFor = (originVersion: string | undefined): ListpackForm =>
+  Number(originVersion) >= VERSION.compactListpacks ? 'compact' : 'padded';
 
 /** Converts an expiry time from log time to the wall clock, given both clocks at one moment. */
 export const wallTimeAt = (atMs: number, logTimeMs: number, wallTimeMs: number): number =>
@@ -42,11 +52,16 @@ export const versionNeededBy = ({ value, clock }: Pick<SavedValue, 'value' | 'cl
  * The version of a file, given the highest that its values need. Redis and Valkey cannot read each other's expiry times of hash fields,
  * and only a chosen version drops those.
  */
-export function versionToWrite(needed: number, { rdbVersion, originVersion }: RdbFormat): number {
+export function versionToWrite(
+  needed: number,
+  { rdbVersion, originVersion, keepsLibraries }: RdbFormat,
+  libraryCount = 0,
+): number {
   if (rdbVersion !== undefined) return Number(rdbVersion);
   const origin = Number(originVersion ?? VERSION.activeTimes);
   if (needed >= VERSION.fieldTtls) return origin >= VERSION.fieldTtls ? VERSION.fieldTtls : VERSION.valkeyMin;
-  return origin < VERSION.activeTimes ? origin : needed;
+  if (origin >= VERSION.activeTimes) return needed;
+  return libraryCount > 0 && keepsLibraries === true ? VERSION.functions : origin;
 }
 
 /** Describes what a file lacks because its version is older than the needed one, or which servers cannot load it. Null if neither applies. */

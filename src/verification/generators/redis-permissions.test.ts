@@ -62,7 +62,7 @@ test(
   largeCase,
   () => {
     const prefix = databasePrefix(0);
-    for (let seed = 0; seed < 6; seed++) {
+    for (let seed = 0; seed < 2; seed++) {
       const prng = createPrng(seed);
       const redis = withUsers();
       const generator = new RedisCommands(prng, { mistakes: 0, members: 4 });

@@ -11,7 +11,7 @@
  */
 import { KvraftError } from '../../../common/errors.ts';
 
-/** The versions that introduced streams, their counters, functions, the active time of their consumers and Redis's expiry of hash fields, and the limits of each project. */
+/** The versions that introduced streams, their counters, functions, the active time of their consumers and Redis's expiry of hash fields, that of Redis 8.8 with its `ListpackForm`, and the limits of each project. */
 export const VERSION = {
   checksums: 5,
   streams: 9,
@@ -19,6 +19,7 @@ export const VERSION = {
   functions: 10,
   activeTimes: 11,
   fieldTtls: 12,
+  compactListpacks: 14,
   redisMax: 17,
   valkeyMin: 80,
   valkeyMax: 81,

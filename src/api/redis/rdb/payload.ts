@@ -6,13 +6,20 @@ import { CHECKSUM_BYTES, damaged, isKnownVersion, OPCODE, VERSION } from './form
 import { Input } from './input.ts';
 import type { Outline, ValueSink, ValueType } from './items.ts';
 import { Output, type OnProgress } from './output.ts';
+import type { ListpackForm } from './packed.ts';
 import { encodingOf } from './value-reader.ts';
 import { beginValue, typeCodeOf } from './value-writer.ts';
 
 const FOOTER_BYTES = 2 + CHECKSUM_BYTES;
 
-export function encodePayload(outline: Outline, rows: Iterable<Row>, onProgress?: OnProgress): string {
+export function encodePayload(
+  outline: Outline,
+  rows: Iterable<Row>,
+  onProgress?: OnProgress,
+  form?: ListpackForm,
+): string {
   const output = new Output(onProgress).byte(typeCodeOf(outline));
+  if (form !== undefined) output.listpackForm = form;
   const value = beginValue(output, outline);
   for (const row of rows) value.add(row);
   value.end?.();

@@ -1,5 +1,5 @@
 /** DUMP and RESTORE, which exchange values with Redis and Valkey in the RDB format. */
-import { damaged, RdbError, VERSION } from '../../../api/redis/rdb/format.ts';
+import { damaged, RdbError } from '../../../api/redis/rdb/format.ts';
 import { limitedBytes, LOSSES, type LossKind, type StreamRow } from '../../../api/redis/rdb/items.ts';
 import { decodePayload, encodePayload, type Payload } from '../../../api/redis/rdb/payload.ts';
 import { OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
@@ -14,6 +14,7 @@ import type { Database } from '../database.ts';
 import { ExpiringHash } from '../expiring-hash.ts';
 import { oneKey } from '../key-spec.ts';
 import { Dictionary } from '../dictionary.ts';
+import { listpackFormFor, originOf, versionToWrite } from '../rdb-encoder.ts';
 import { Stream, type Consumer, type Group } from '../stream.ts';
 import { outlineOf, rowsOf } from '../value-rows.ts';
 import { COST, costOfBytes, OVERHEAD_BYTES } from '../work.ts';
@@ -36,8 +37,8 @@ function dump(db: Database, [, key]: Args): Reply {
   if (stored === undefined) return null;
   const value = stored instanceof Collection ? stored : (db.string(key) as string);
   const own = outlineOf(value, db.context);
-  // Redis and Valkey have different formats for the expiry times of fields.
-  const outline = own.firstExpiryMs === undefined ? own : { ...own, version: VERSION.valkeyMin };
+  const originVersion = originOf(work.settings.redisRdbVersion);
+  const outline = { ...own, version: versionToWrite(own.version, { originVersion }) };
   function* chargedRows(): Generator<Row, void> {
     for (const row of rowsOf(value, db.context)) {
       work.charge(ROW_COST[outline.type] + 2 * costOfBytes(rowBytes(row)));
@@ -53,10 +54,11 @@ function dump(db: Database, [, key]: Args): Reply {
     // The parts of the payload are joined at the end.
     work.memory.use(bytes);
   };
-  const payload = encodePayload(outline, chargedRows(), (bytes) => {
+  const onProgress = (bytes: number): void => {
     count(bytes);
     work.pulse();
-  });
+  };
+  const payload = encodePayload(outline, chargedRows(), onProgress, listpackFormFor(originVersion));
   count(payload.length);
   return payload;
 }

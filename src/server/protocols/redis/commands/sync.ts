@@ -37,10 +37,8 @@ function configureReplication(client: RedisClient, [, ...words]: readonly string
 
 function sync(client: RedisClient): ResultOrTask {
   if (!client.takesDumps) return asAdministrator(client, 'sync', (done) => done(error(`ERR ${NO_REPLICAS}`)));
-  // As for DUMP, the form is that of the version of Redis that the server reports.
-  const options = { rdbListpacks: 'padded', omitsKeys: client.dumpsOnlyLibraries } as const;
   return (done) =>
-    client.setup.service.backups.openDump(client.principal, options, (dump) => {
+    client.setup.service.backups.openSyncDump(client.principal, client.dumpsOnlyLibraries, (dump) => {
       if (dump instanceof KvraftError) return done(dump);
       client.transfer = new DumpTransfer(client, dump, done);
       if (client.connection.isOpen) client.transfer.resume();
