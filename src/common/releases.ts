@@ -11,7 +11,7 @@ export const RELEASE = 7;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 6;
+export const DRAFT: number = 7;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -238,6 +238,8 @@ const FEATURES = {
   confinedWrites: 7,
   /** The replicated setting `redisRdbVersion`, which DUMP and snapshots follow. */
   originFormat: 7,
+  /** SORT with DESC keeps elements of equal weight in their order, and an import can cap the counter of a consumer group. */
+  faithfulReplay: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -48,3 +48,6 @@ export const NO_IMPORT: ImportStatus = { following: [], switched: [], checkpoint
 const NAMES: readonly unknown[] = /* @__PURE__ */ Object.values(IMPORT);
 
 export const isImportCommand = (args: readonly string[] | undefined): boolean => NAMES.includes(args?.[0]);
+
+/** In an import, this option of XGROUP is ENTRIESREAD as Redis 8 has it: at most the number of entries ever added. */
+export const CAPPED_ENTRIES_READ = 'cappedread';

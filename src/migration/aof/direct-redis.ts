@@ -51,6 +51,10 @@ export class DirectRedis implements DirectWrites {
     this.databaseCount = target.machine.settings.redisDatabases;
   }
 
+  get release(): number {
+    return this.#target.machine.release;
+  }
+
   /** Includes the expired keys. */
   get keyCount(): number {
     return this.#target.machine.keyCount;

@@ -53,6 +53,14 @@ test('a command that gives a key its whole value keeps its place among the other
     assert.equal((await replayed(commands)).join(' '), keys, commands);
 });
 
+test('a command that fails on a list whose order Redis has left open is skipped, as in Redis', async () => {
+  const commands = 'LREM s 0 a; LSET s 0 x; DEL l';
+  const after = (sort: string) =>
+    replayed(`RPUSH l a b; SORT l ${sort} LIMIT 0 1 STORE s; ${commands}; SET k 1`);
+  assert.deepEqual(await after('BY w* ALPHA'), ['0/k=1']);
+  assert.deepEqual(await after('ALPHA'), ['0/k=1', '0/s command (LSET: ERR no such key)']);
+});
+
 test('hash fields expire only after the last command', async () => {
   const commands = [
     'HSETEX h PXAT 9 FIELDS 3 a 1 b 2 c 3; HINCRBY h a 1; HPERSIST h FIELDS 1 b',

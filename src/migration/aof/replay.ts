@@ -4,6 +4,7 @@
  */
 import type { Commands, RedisKey } from '../../api/collections/commands.ts';
 import { missingDatabase, type KeyPart, type Loss, type RdbItem } from '../../api/redis/rdb/items.ts';
+import { supports } from '../../common/releases.ts';
 import { listLibraries, loadLibraries } from '../libraries.ts';
 import type { SortProgress } from '../rdb/hash-order.ts';
 import { KeyLoader } from '../rdb/key-loader.ts';
@@ -21,6 +22,10 @@ export interface Chunk {
 
 /** Further losses are not counted, so that their memory is bounded. */
 const LOSSES_MAX = 100_000;
+
+/** Whether a field of the snapshot at the start of a file names Redis 8 or later. */
+const isFromRedis8 = ({ name, value }: Extract<RdbItem, { kind: 'aux' }>): boolean =>
+  name === 'redis-ver' && Number.parseInt(value ?? '', 10) >= 8;
 
 export class AofReplay {
   /** The number of keys that `items` omits because they have expired. It is known once `items` has ended. */
@@ -40,7 +45,10 @@ export class AofReplay {
     for await (const { items, commands } of chunks) {
       await this.#redis.keepPace();
       await loader.add(items);
-      for (const item of items) if (item.kind === 'loss') this.#addLoss(item);
+      for (const item of items)
+        if (item.kind === 'loss') this.#addLoss(item);
+        else if (item.kind === 'aux' && isFromRedis8(item))
+          this.#applier.capsEntriesRead = supports(this.#redis.release, 'faithfulReplay');
       const libraries = items.filter((item) => item.kind === 'library');
       const { read: send, write } = this.#redis;
       for (const loss of await loadLibraries({ send, write }, libraries)) this.#lose(loss);

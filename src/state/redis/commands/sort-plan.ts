@@ -4,7 +4,7 @@ import type { Item } from '../sorter.ts';
 /** The elements of a list, set or sorted set. */
 export interface Elements {
   readonly size: number;
-  /** Visits those from index `from` up to `to`. A set is never scanned in reverse. */
+  /** Visits those from index `from` up to `to`. A large set has no order to reverse. */
   readonly scan: (from: number, to: number, isReverse: boolean, visit: (element: string) => void) => void;
 }
 

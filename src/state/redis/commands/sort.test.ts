@@ -40,3 +40,14 @@ test('SORT reads and stores large collections', () => {
     ['lrange d 1023 1025', ['1023', '1024', '1025']],
   ]);
 });
+
+test('SORT keeps elements with equal weights in their order, also with DESC', () => {
+  assertReplies([
+    ['rpush l c a d b', 4],
+    ['sadd s 3 1 2', 3],
+    ['mset w_a x w_b x w_c y w_d x', 'OK'],
+    ['sort l by w_* alpha', ['a', 'd', 'b', 'c']],
+    ['sort l by w_* alpha desc', ['c', 'a', 'd', 'b']],
+    ['sort s by w_* alpha desc', ['1', '2', '3']],
+  ]);
+});

@@ -1,5 +1,6 @@
 /** SORT, which orders a list, set or sorted set by its elements or by other keys. */
 import { sortInMemory } from '../legacy/collections.ts';
+import { supports } from '../../../common/releases.ts';
 import { keyBytesCeilingAt } from '../../format/key-sizes.ts';
 import { fail, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { appendAll } from '../collection.ts';
@@ -101,9 +102,10 @@ function elementsOf(db: Database, key: string): Elements {
   const members = setAt(db, key);
   return {
     size: members.size,
-    scan(from, to, _isReverse, visit) {
-      if (members.isHashed) members.scan(from, to, visit);
-      else for (const member of membersOf(members, members.entries()).slice(from, to)) visit(member);
+    scan(from, to, isReverse, visit) {
+      if (members.isHashed) return members.scan(from, to, visit);
+      const part = membersOf(members, members.entries()).slice(from, to);
+      for (const member of isReverse ? part.reverse() : part) visit(member);
     },
   };
 }
@@ -146,7 +148,8 @@ function visitSorted(db: Database, plan: SortPlan, visit: (element: string) => v
   if (weigh === null)
     return isDescending ? scan(size - to, size - from, true, visit) : scan(from, to, false, visit);
   const sorter = new Sorter(db.newCollection('list'), isDescending, to);
-  scan(0, size, false, (element) => {
+  // The sorter reverses equal items too, which Redis does not.
+  scan(0, size, isDescending && supports(db.context.release, 'faithfulReplay'), (element) => {
     const { score, text } = weigh(element);
     // Most elements are sorted by their own text, which need not be kept twice.
     sorter.add({ score, text, value: text === element ? '' : `=${element}` });

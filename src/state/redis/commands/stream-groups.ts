@@ -1,4 +1,6 @@
 /** Commands that change the consumer groups of streams. */
+import { CAPPED_ENTRIES_READ } from '../../../api/redis/import.ts';
+import { supports } from '../../../common/releases.ts';
 import { atLeast, choice, fail, integer, option, type Args } from '../arguments.ts';
 import { blocking, since, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
@@ -56,36 +58,53 @@ function streamOfGroups(db: Database, key: string): Stream {
   );
 }
 
-function groupOptions(args: Args, mayCreate: boolean): { creates: boolean; entriesRead: number } {
-  const options = { creates: false, entriesRead: -1 };
+interface GroupOptions {
+  readonly creates: boolean;
+  readonly entriesReadIn: (stream: Stream) => number;
+}
+
+function groupOptions(db: Database, args: Args, mayCreate: boolean): GroupOptions {
+  const mayCap = db.isImport && supports(db.context.release, 'faithfulReplay');
+  let [creates, entriesRead, isCapped] = [false, -1, false];
   for (let at = 5; at < args.length; at++) {
     const name = option(args[at]);
-    if (name === 'mkstream' && mayCreate) options.creates = true;
-    else if (name !== 'entriesread' || at + 1 === args.length) subcommandSyntaxError(args);
-    else options.entriesRead = integer(args[++at]);
-    if (options.entriesRead < -1) fail('value for ENTRIESREAD must be positive or -1');
+    if (name === 'mkstream' && mayCreate) {
+      creates = true;
+      continue;
+    }
+    isCapped = mayCap && name === CAPPED_ENTRIES_READ;
+    if ((name !== 'entriesread' && !isCapped) || at + 1 === args.length) subcommandSyntaxError(args);
+    entriesRead = integer(args[++at]);
+    if (entriesRead < -1) fail('value for ENTRIESREAD must be positive or -1');
   }
-  return options;
+  return {
+    creates,
+    entriesReadIn: ({ entriesAdded }) => (isCapped ? Math.min(entriesRead, entriesAdded) : entriesRead),
+  };
 }
 
 function createGroup(db: Database, args: Args): Reply {
   const [, , key, name, id] = args;
-  const { creates, entriesRead } = groupOptions(args, true);
+  const { creates, entriesReadIn } = groupOptions(db, args, true);
   const stream = creates ? streamAt(db, key) : streamOfGroups(db, key);
   if (args.length > 8) subcommandSyntaxError(args);
   const lastId = id === '$' ? stream.lastId : strictId(id);
   if (stream.group(name) !== undefined) throw new RedisError('BUSYGROUP Consumer Group name already exists');
-  stream.saveGroup({ name, number: stream.nextNumber(), lastId, entriesRead });
+  stream.saveGroup({ name, number: stream.nextNumber(), lastId, entriesRead: entriesReadIn(stream) });
   db.changed(key, 'xgroup-create');
   return OK;
 }
 
 function setGroupId(db: Database, args: Args): Reply {
-  const { entriesRead } = groupOptions(args, false);
+  const { entriesReadIn } = groupOptions(db, args, false);
   const stream = streamOfGroups(db, args[2]);
   const group = namedGroup(stream, args);
   if (args.length > 7) subcommandSyntaxError(args);
-  stream.saveGroup({ ...group, lastId: args[4] === '$' ? stream.lastId : looseId(args[4]), entriesRead });
+  stream.saveGroup({
+    ...group,
+    lastId: args[4] === '$' ? stream.lastId : looseId(args[4]),
+    entriesRead: entriesReadIn(stream),
+  });
   db.changed(args[2], 'xgroup-setid');
   return OK;
 }
