@@ -1,6 +1,7 @@
 import type { MemcachedFacts } from '../protocols/memcached/memcached-stats.ts';
 import { memcachedVersion } from '../protocols/memcached/wire/memcached-requests.ts';
 import type { Clock } from '../../base/clock.ts';
+import type { Store } from '../../replication/store/store.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import type { Admission } from '../listeners/admission.ts';
 import type { KvService } from '../service/kv-service.ts';
@@ -16,6 +17,7 @@ interface FactsContext {
   readonly clock: Clock;
   readonly admission: Admission;
   readonly machine: KvStateMachine;
+  readonly measured: () => { readonly store: Pick<Store, 'entryBytesOnDisk' | 'dirtyBytes'> };
   readonly config: { readonly clientThreads: number };
 }
 
@@ -25,6 +27,11 @@ export function memcachedFacts(port: number, context: FactsContext): MemcachedFa
   const startedMs = clock.monotonicMs();
   const evictions = () => [...machine.quotas].flatMap(({ eviction }) => eviction ?? []);
   const bytesMax = (): number => machine.quotas.find('')?.limits.bytes ?? 0;
+  /** Like memcached's, it includes the overhead of each item. */
+  const storedBytes = (): number => {
+    const { store } = context.measured();
+    return store.entryBytesOnDisk + store.dirtyBytes + machine.space.liveValueBytes;
+  };
   return {
     items: () => machine.keyCount,
     evictions: () => evictions().reduce((sum, { evicted }) => sum + evicted, 0),
@@ -42,8 +49,8 @@ export function memcachedFacts(port: number, context: FactsContext): MemcachedFa
         ['rusage_system', seconds(systemCPUTime)],
         ['max_connections', admission.connectionsMax],
         ['curr_connections', admission.connections],
-        // Only a quota counts the bytes of its keys.
-        ...(quota === null ? [] : [['bytes', quota.used.bytes] as const]),
+        // Programs compare it with the limit, so under a quota it is what that counts.
+        ['bytes', quota?.used.bytes ?? storedBytes()],
         ['limit_maxbytes', bytesMax()],
         ['accepting_conns', 1],
         ['threads', config.clientThreads + 1],
