@@ -56,3 +56,22 @@ test('the validities are those of the certificate and of its issuer among the CA
   assert.deepEqual(validities(files.ca), [validity('cert'), validity('ca')]);
   assert.deepEqual(validities(files.cert), [validity('cert')]);
 });
+
+test('replaced files also apply to the other readers of the same files, unless they are invalid', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const authority = await Authority.create(directory);
+  const [first, second] = [await authority.issue('first'), await authority.issue('second')];
+  let nowMs = 0;
+  const clock = { ...nodeClock, monotonicMs: () => nowMs, wallMs: () => nodeClock.wallMs() };
+  const open = (): KeyFiles => new KeyFiles(first, clock, silentLogger);
+  const [port, outgoing] = [open(), open()];
+  const subjects = (): string => {
+    nowMs += 1_000;
+    return [port, outgoing, open()].map((files) => files.current().certificate?.subject).join();
+  };
+  assert.throws(() => port.replace({ cert: second.cert }), { code: 'INVALID_CONFIG' });
+  assert.equal(subjects(), 'CN=first,CN=first,CN=first');
+  port.replace({ cert: second.cert, key: second.key });
+  assert.equal(subjects(), 'CN=second,CN=second,CN=second');
+});

@@ -44,11 +44,17 @@ const DAY_MS = 86_400_000;
 const LAST_PART = 1 / 10;
 
 /**
+ * The files that have taken the place of configured ones, by role and configured path. It is shared, because a server opens the same
+ * files for its port and for each kind of outgoing connection, and none of them must keep a certificate that is about to expire.
+ */
+const replacements = new Map<string, string>();
+
+/**
  * Certificates and keys that can be renewed at run time. The files are reread when a connection is opened.
  * While they are invalid, the previous contents stay in use.
  */
 export class KeyFiles {
-  readonly #files: TlsFiles;
+  readonly #configured: TlsFiles;
   readonly #clock: Clock;
   readonly #logger: FailureLog;
   readonly #reasons: ReasonLog;
@@ -57,13 +63,37 @@ export class KeyFiles {
 
   /** Throws `INVALID_CONFIG` if the files are unreadable or invalid. */
   constructor(files: TlsFiles, clock: Clock, logger: Logger) {
-    this.#files = files;
+    this.#configured = files;
     this.#clock = clock;
     this.#logger = FailureLog.of(logger, clock);
     this.#reasons = new ReasonLog(clock);
-    this.#keys = this.#load(readAll(files));
+    this.#keys = load(this.files, readAll(this.files));
     this.#readMs = clock.monotonicMs();
     this.#watchExpiry();
+  }
+
+  /** The paths in effect. */
+  get files(): TlsFiles {
+    const files: { -readonly [Name in keyof TlsFiles]: string } = {};
+    for (const name of names) {
+      const file = this.#configured[name];
+      if (file !== undefined) files[name] = replacements.get(`${name} ${file}`) ?? file;
+    }
+    return files;
+  }
+
+  /**
+   * Reads these files at once, and from now on in the place of the configured ones, in the whole thread. It ignores a role that is not
+   * configured. Throws `INVALID_CONFIG`, and changes nothing, if they are unreadable or invalid.
+   */
+  replace(changes: TlsFiles): void {
+    const changed = names.filter(
+      (name) => this.#configured[name] !== undefined && changes[name] !== undefined,
+    );
+    const files = { ...this.files, ...Object.fromEntries(changed.map((name) => [name, changes[name]])) };
+    this.#keys = load(files, readAll(files));
+    for (const name of changed)
+      replacements.set(`${name} ${this.#configured[name]}`, changes[name] as string);
   }
 
   /** The wall-clock time at which the local certificate expires, or null if there is none. */
@@ -84,9 +114,9 @@ export class KeyFiles {
 
   #renew(): void {
     try {
-      const pems = readAll(this.#files);
+      const pems = readAll(this.files);
       if (names.some((name) => !isSame(pems[name], this.#keys.pems[name]))) {
-        this.#keys = this.#load(pems);
+        this.#keys = load(this.files, pems);
         this.#logger.info({}, 'reloaded the TLS files: new connections use them');
       }
       this.#logger.succeeded('tls-files');
@@ -98,12 +128,6 @@ export class KeyFiles {
     }
   }
 
-  #load(pems: Pems): Keys {
-    const certificate = check(this.#files, pems);
-    const authorities = pems.ca === undefined ? [] : certificatesIn(pems.ca);
-    return { pems, context: contextOf(pems), certificate, authorities, validities: validitiesOf(pems) };
-  }
-
   /** Warns once a day if the local certificate has expired or is about to. */
   #watchExpiry(): void {
     const { certificate } = this.#keys;
@@ -112,10 +136,16 @@ export class KeyFiles {
     const leftMs = timeOf(validTo) - this.#clock.wallMs();
     if (leftMs > LAST_PART * (timeOf(validTo) - timeOf(validFrom))) return;
     const fault = leftMs < 0 ? 'has expired and will be rejected' : 'expires soon';
-    const message = `${describe(this.#files, 'cert')}, valid until ${validTo}, ${fault}: renew it`;
+    const message = `${describe(this.files, 'cert')}, valid until ${validTo}, ${fault}: renew it`;
     const daysLeft = Math.floor(leftMs / DAY_MS);
     if (this.#reasons.shouldLog('expiry', `${message} ${daysLeft}`)) this.#logger.warn({}, message);
   }
+}
+
+function load(files: TlsFiles, pems: Pems): Keys {
+  const certificate = check(files, pems);
+  const authorities = pems.ca === undefined ? [] : certificatesIn(pems.ca);
+  return { pems, context: contextOf(pems), certificate, authorities, validities: validitiesOf(pems) };
 }
 
 function readAll(files: TlsFiles): Pems {

@@ -18,6 +18,7 @@ import { KeyFiles, type Keys, type Validity } from './key-files.ts';
 import { createMixedServer } from './mixed-server.ts';
 import { startOnFirstBytes } from './tls-buffers.ts';
 import { explainFault, silenceFaults, tlsFault } from './tls-faults.ts';
+import type { TlsFiles } from './tls-files.ts';
 import type { TlsMode, TlsSettings } from './tls-mode.ts';
 import { unbufferedStream } from './unbuffered-tls.ts';
 
@@ -65,6 +66,11 @@ export class Tls {
 
   get validities(): readonly Validity[] {
     return this.#files.current().validities;
+  }
+
+  /** See `KeyFiles.replace`. */
+  replaceFiles(changes: TlsFiles): void {
+    this.#files.replace(changes);
   }
 
   /** Checks the files for changes and logs the result. Other threads read the same files but do not log. */

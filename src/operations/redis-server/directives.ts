@@ -164,7 +164,7 @@ const tls: readonly Row[] = [
   translated('tls-port', 'the port with TLS', ({ tls }, value) => (tls.port = integer(value, 0, PORT_MAX))),
   translated(
     'tls-cert-file',
-    'the certificate, which is reloaded when it changes',
+    'the certificate, which is reloaded when it changes; CONFIG SET can name other TLS files until a restart',
     ({ tls }, value) => (tls.cert = decodeUtf8(value)),
   ),
   translated('tls-key-file', "the certificate's key", ({ tls }, value) => (tls.key = decodeUtf8(value))),

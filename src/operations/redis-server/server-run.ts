@@ -56,18 +56,12 @@ async function redisSettingsOf(
   return {
     ...translation,
     isMemoryOnly: isCache(translation),
-    tls: keys && { ...tls, keys, files: { cert, key, ca } },
+    tls: keys && { ...tls, keys, directory, files: { cert: tls.cert, key: tls.key, ca: tls.ca } },
     socket: socket.path === '' ? null : { ...socket, path: resolve(directory, socket.path) },
     process: {
       logfile: encodeUtf8(translation.logFile),
       pidfile: encodeUtf8(translation.pidFile),
       daemonize: translation.isDaemon ? 'yes' : 'no',
-      // Renewal hooks set these to the same paths, to make Redis read the files again.
-      ...(keys && {
-        'tls-cert-file': encodeUtf8(tls.cert),
-        'tls-key-file': encodeUtf8(tls.key),
-        'tls-ca-cert-file': encodeUtf8(tls.ca),
-      }),
     },
     acl,
   };

@@ -1,5 +1,7 @@
 /** The ports and the Unix socket of a `redis.conf`. They have their own addresses and TLS, and follow Redis's rules for access. */
 import { chmodSync, lstatSync, rmSync } from 'node:fs';
+import { resolve } from 'node:path';
+import type { Logger } from '../../base/logger.ts';
 import { isLoopback } from '../../base/loopback.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { AccessView } from '../../state/access/access.ts';
@@ -10,7 +12,7 @@ import { backlogOf } from '../listeners/socket-port.ts';
 import type { Divert } from '../listeners/socket-stream.ts';
 import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
 import { needsNoPassword } from '../protocols/redis/acl/logins.ts';
-import type { Fields } from '../protocols/redis/cluster-view.ts';
+import type { Certificates, Fields } from '../protocols/redis/cluster-view.ts';
 import { RedisListener } from '../protocols/redis/redis-listener.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { ListenerContext } from './listener-context.ts';
@@ -30,6 +32,30 @@ const parametersOf = ({ bind, port, tcp, tls, socket, isProtected, process }: Re
   'protected-mode': yesNo(isProtected),
 });
 
+type PortTls = NonNullable<RedisSettings['tls']>;
+
+const pathsOf = <Role extends string>({ directory }: PortTls, files: Partial<Record<Role, string>>) =>
+  Object.fromEntries(
+    Object.entries(files).map(([name, file]) => [name, resolve(directory, file as string)]),
+  ) as Record<Role, string>;
+
+/** As in Redis, the reason for a failure is only in the log, because it says something about the files of the machine. */
+const certificatesOf = (tls: PortTls, logger: Logger): Certificates => ({
+  files: tls.files,
+  replace(changes) {
+    try {
+      tls.keys.replaceFiles(pathsOf(tls, changes));
+    } catch (error) {
+      if (!(error instanceof KvraftError)) throw error;
+      logger.warn({}, `CONFIG SET keeps the previous TLS files: ${error.message}`);
+      return false;
+    }
+    Object.assign(tls.files, changes);
+    logger.info(changes, 'CONFIG SET has loaded the TLS files: new connections use them');
+    return true;
+  },
+});
+
 /** What `kvraft adopt` has to keep of these ports. */
 function surveyOf(settings: RedisSettings, access: AccessView): RedisSurvey {
   const { bind, port, tls, socket, acl, isProtected } = settings;
@@ -39,7 +65,11 @@ function surveyOf(settings: RedisSettings, access: AccessView): RedisSurvey {
   return {
     addresses: isOpen && isProtected ? ['localhost'] : names.some(isWildcard) ? null : names,
     port,
-    tls: tls && { port: tls.port, ...tls.files, ...(!tls.wantsCertificate && { ca: undefined }) },
+    tls: tls && {
+      port: tls.port,
+      ...pathsOf(tls, tls.files),
+      ...(!tls.wantsCertificate && { ca: undefined }),
+    },
     socket: socket?.path ?? null,
     isOpen,
   };
@@ -101,7 +131,7 @@ export class RedisPorts implements Listener {
 
   stop(done: () => void): void {
     this.#acceptor?.close();
-    const stops = this.#listeners.map((listener) => new Promise<void>((resolve) => listener.stop(resolve)));
+    const stops = this.#listeners.map((listener) => new Promise<void>((stopped) => listener.stop(stopped)));
     const { isDraining, connected } = this.#context.service.redis.clients;
     // Only the client that has sent SHUTDOWN is left, and it waits for the end of the process.
     void Promise.all(isDraining && connected.size > 0 ? [] : stops).then(done);
@@ -128,7 +158,7 @@ export class RedisPorts implements Listener {
 
   async #open(address: ClientPortOptions, tls: TlsAcceptor | null): Promise<void> {
     const { service, clock, logger, admission } = this.#context;
-    const { acl, isProtected, replication } = this.#settings;
+    const { acl, isProtected, replication, tls: ownTls } = this.#settings;
     const { snapshots } = this.#parts;
     const cluster = {
       ...redisCluster(
@@ -156,6 +186,7 @@ export class RedisPorts implements Listener {
         ...cluster,
         snapshots,
         replication,
+        ...(ownTls && { certificates: certificatesOf(ownTls, logger) }),
         parameters: {
           ...cluster.parameters,
           ...parametersOf(this.#settings),

@@ -3,6 +3,7 @@ import type { QuotaLimits } from '../../api/access-change.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { supports } from '../../common/releases.ts';
+import type { TlsFiles } from '../../common/tls/tls-files.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import type { ConfiguredAcl } from '../protocols/redis/acl/configured.ts';
@@ -24,7 +25,9 @@ export interface RedisSettings {
   readonly tls: {
     readonly port: number;
     readonly keys: Tls;
-    readonly files: { readonly cert: string; readonly key: string; readonly ca: string };
+    /** As written, so relative to `directory`. CONFIG SET changes them. An empty `ca` means none. */
+    readonly files: Record<keyof TlsFiles, string>;
+    readonly directory: string;
     readonly wantsCertificate: boolean;
   } | null;
   /** A keep-alive time of 0 turns the probes off. */

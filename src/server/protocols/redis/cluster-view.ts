@@ -1,4 +1,5 @@
 /** The cluster as a Redis port sees it. */
+import type { TlsFiles } from '../../../common/tls/tls-files.ts';
 import type { ClientsRequest } from '../../service/redis/clients.ts';
 import type { ConfiguredAcl } from './acl/configured.ts';
 import type { Replication } from './replication.ts';
@@ -87,6 +88,8 @@ export interface RedisCluster {
   readonly acl?: ConfiguredAcl;
   readonly replication?: Replication;
   readonly replicaSet?: ReplicaSet;
+  /** Present on such a server if it has a `tls-port`. */
+  readonly certificates?: Certificates;
   /** How long a leader can be silent before it is replaced. */
   readonly failureTimeoutMs: number;
   /** This server, with the port of this listener. */
@@ -105,6 +108,13 @@ export interface RedisCluster {
   askAll(request: ClientsRequest, done: (lines: readonly string[]) => void): void;
   /** Calls back later, with null if the server does not respond or cannot serve. */
   probe(server: number, done: (progress: PeerProgress | null) => void): void;
+}
+
+/** The TLS files of a `redis.conf`, with their paths as written. */
+export interface Certificates {
+  readonly files: Required<TlsFiles>;
+  /** Loads the files with these changes. Returns false, and changes nothing, if they are invalid. */
+  replace(changes: TlsFiles): boolean;
 }
 
 /** The members, if this is a port of `redis-server` and other servers have joined it with `replicaof`. */

@@ -4,9 +4,10 @@ import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { parseSetting, settingFault, SETTINGS, type SettingName } from '../../../../api/settings.ts';
 import { decodeUtf8, encodeUtf8 } from '../../../../base/byte-strings.ts';
 import { supports } from '../../../../common/releases.ts';
+import type { TlsFiles } from '../../../../common/tls/tls-files.ts';
 import { normalizeEvents } from '../../../../state/redis/pubsub.ts';
 import type { ReadView, SlowLogSettings } from '../../../service/kv-service.ts';
-import type { Fields } from '../cluster-view.ts';
+import type { Certificates, Fields } from '../cluster-view.ts';
 import { replicasMinOf } from '../data-gate.ts';
 import type { RedisClient } from '../redis-client.ts';
 import type { Role } from '../replication.ts';
@@ -24,7 +25,9 @@ export class Changes {
   events: string | null = null;
   password: string | null = null;
   readonly slowLog: Partial<Record<keyof SlowLogSettings, number>> = {};
-  /** The changes of this server alone. */
+  /** A certificate and its key are valid only together. */
+  readonly tlsFiles: Partial<Record<keyof TlsFiles, string>> = {};
+  /** The other changes of this server alone. */
   readonly local: (() => void)[] = [];
 
   /** Whether the changes affect the whole cluster, apart from its users. */
@@ -212,6 +215,19 @@ const fileParameters = (snapshots: Snapshots): Parameters => ({
   ),
 });
 
+export const TLS_PARAMETERS = { cert: 'tls-cert-file', key: 'tls-key-file', ca: 'tls-ca-cert-file' } as const;
+
+const tlsParameters = ({ files }: Certificates): Parameters =>
+  Object.fromEntries(
+    (['cert', 'key', 'ca'] as const).map((role): [string, Parameter] => [
+      TLS_PARAMETERS[role],
+      {
+        get: () => encodeUtf8(files[role]),
+        set: (value, { tlsFiles }) => void (tlsFiles[role] = decodeUtf8(value)),
+      },
+    ]),
+  );
+
 function roleParameters(client: RedisClient, { settings }: Role): Parameters {
   const text = (name: 'user' | 'password'): Parameter => ({
     get: () => encodeUtf8(settings[name]),
@@ -275,6 +291,7 @@ export function parametersOf(client: RedisClient): Parameters {
     ...aclParameters(client),
     ...(cluster.replication !== undefined && roleParameters(client, cluster.replication.role)),
     ...(cluster.snapshots !== undefined && fileParameters(cluster.snapshots)),
+    ...(cluster.certificates !== undefined && tlsParameters(cluster.certificates)),
   };
 }
 

@@ -10,7 +10,7 @@ import { setRequiredPassword } from '../acl/user-changes.ts';
 import { asAdministrator } from './as-administrator.ts';
 import { info, lastSave } from './info.ts';
 import { maxmemoryChange } from './maxmemory.ts';
-import { Changes, parametersOf, setterOf } from './parameters.ts';
+import { Changes, parametersOf, setterOf, TLS_PARAMETERS } from './parameters.ts';
 import { waitForReplicas } from './wait.ts';
 
 function getParameters(client: RedisClient, args: readonly string[]): ResultOrTask {
@@ -21,6 +21,9 @@ function getParameters(client: RedisClient, args: readonly string[]): ResultOrTa
     return Array.isArray(names) ? map(names.flatMap((name) => [name, String(all[name]?.get(view))])) : names;
   }, client.answersLocally);
 }
+
+const setFailure = (name: string, reason: string) =>
+  error(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${reason}`);
 
 function setParameters(client: RedisClient, args: readonly string[]): ResultOrTask {
   if (args.length % 2 !== 0) return SYNTAX_ERROR;
@@ -36,16 +39,18 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
     // The configured values of the replicated parameters are applied after a load, and would replace this one.
     if (client.setup.cluster.snapshots?.isLoading === true && (changes.isReplicated || name === 'appendonly'))
       return error(LOADING_FILES);
-    if (reason !== undefined)
-      return error(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${reason}`);
+    if (reason !== undefined) return setFailure(name, reason);
   }
   return applyChanges(client, changes);
 }
 
 function applyChanges(client: RedisClient, changes: Changes): ResultOrTask {
-  const { maxmemory, settings, events, slowLog, local, password } = changes;
+  const { maxmemory, settings, events, slowLog, local, password, tlsFiles } = changes;
   return asAdministrator(client, 'config|set', (done) => {
     const { setup, principal, deadlineMs } = client;
+    const [role] = Object.keys(tlsFiles) as (keyof typeof tlsFiles)[];
+    if (role !== undefined && setup.cluster.certificates?.replace(tlsFiles) === false)
+      return done(setFailure(TLS_PARAMETERS[role], 'Unable to update TLS configuration. Check server logs.'));
     const setSlowLog = (): void => {
       for (const change of local) change();
       if (Object.keys(slowLog).length === 0) return done(OK);
