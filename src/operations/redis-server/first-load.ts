@@ -14,7 +14,7 @@ import { recordReplacement } from '../../server/members/replicaof/member-record.
 import type { RunningServer } from '../../server/runtime/setup.ts';
 import { OPERATOR } from '../config/layout.ts';
 import { spaceAdvice } from './load-space.ts';
-import { entriesIn, hashBesideLoad, type Fingerprint } from './redis-files.ts';
+import { entriesIn, type Fingerprint } from './redis-files.ts';
 import { DigestBuilder, type Digest } from './replicas/content-digest.ts';
 import { archiveFiles } from './save-files.ts';
 import type { FileNames } from './settings.ts';
@@ -83,7 +83,7 @@ export async function planLoad(
   const hiding = comparison === null ? [] : hidingSnapshot(volume, comparison, names);
   if (hiding.length > 0) logger.warn({}, `moved ${hiding.join(', ')} to ${archiveFiles(volume, hiding)}`);
   const file = await reader.fileToLoad(directory, names, choices, logger);
-  const files = reader.fingerprintsOf(directory, names, comparison?.files, hashBesideLoad);
+  const files = reader.fingerprintsOf(directory, names, comparison?.files);
   // The load reports a failure.
   files.catch(() => undefined);
   if (comparison === null) volume.mark('loading');

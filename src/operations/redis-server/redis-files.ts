@@ -1,18 +1,8 @@
 /** Redis's own files in its directory: which of them to load, and a fingerprint that shows whether Redis has changed them. */
 import { createHash } from 'node:crypto';
-import { once } from 'node:events';
-import {
-  closeSync,
-  createReadStream,
-  existsSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  statSync,
-} from 'node:fs';
+import { closeSync, createReadStream, existsSync, openSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { Worker } from 'node:worker_threads';
 import { isWrittenByKvraft } from '../../api/redis/rdb/file-writer.ts';
 import { isValkey, MAGIC_BYTES, VERSION } from '../../api/redis/rdb/format.ts';
 import { textOf } from '../../base/byte-strings.ts';
@@ -89,47 +79,23 @@ export async function fingerprintsOf(
   directory: string,
   names: FileNames,
   known: readonly Fingerprint[] = [],
-  hash: (path: string) => Promise<string> = hashOf,
 ): Promise<Fingerprint[]> {
   return Promise.all(
     filesIn(directory, names).map(async (name) => {
       const stamps = stampsOf(join(directory, name));
       const same = known.find((each) => each.name === name && each.stamp === stamps.stamp);
-      return { name, hash: same?.hash ?? (await hash(readable(join(directory, name)))), ...stamps };
+      return { name, hash: same?.hash ?? (await hashOf(readable(join(directory, name)))), ...stamps };
     }),
   );
 }
 
-/** For a smaller file, starting a thread takes longer than the hash. */
-const THREAD_BYTES_MIN = 4 * 1024 * 1024;
-
-const HASHING_PROGRAM = `
-  const { parentPort, workerData: { file, size } } = process.getBuiltinModule('node:worker_threads');
-  const { readSync } = process.getBuiltinModule('node:fs');
-  const hash = process.getBuiltinModule('node:crypto').createHash('sha256');
-  const buffer = Buffer.allocUnsafe(256 * 1024);
-  for (let at = 0, count; (count = readSync(file, buffer, 0, Math.min(buffer.length, size - at), at)) > 0; at += count)
-    hash.update(buffer.subarray(0, count));
-  parentPort.postMessage(hash.digest('hex'));`;
-
-/** Hashes the file as it is at the call, even if Redis then replaces or extends it. A large one takes a thread of its own. */
-export async function hashBesideLoad(path: string): Promise<string> {
-  const { ownSize: size } = sizesAt(path);
-  if (size < THREAD_BYTES_MIN)
-    return createHash('sha256').update(readFileSync(path).subarray(0, size)).digest('hex');
-  const file = openSync(path, 'r');
-  const thread = new Worker(HASHING_PROGRAM, { eval: true, execArgv: [], workerData: { file, size } });
-  thread.once('exit', () => closeSync(file));
-  const [hash] = (await once(thread, 'message')) as [string];
-  return hash;
-}
-
+/** Hashes the file as it is at the call, even if Redis then replaces or extends it. */
 async function hashOf(path: string): Promise<string> {
   const hash = createHash('sha256');
   const { ownSize } = sizesAt(path);
-  if (ownSize > 0)
-    for await (const chunk of createReadStream(path, { end: ownSize - 1, highWaterMark: 1024 * 1024 }))
-      hash.update(chunk as Buffer);
+  if (ownSize === 0) return hash.digest('hex');
+  const options = { fd: openSync(path, 'r'), start: 0, end: ownSize - 1, highWaterMark: 1024 * 1024 };
+  for await (const chunk of createReadStream(path, options)) hash.update(chunk as Buffer);
   return hash.digest('hex');
 }
 
