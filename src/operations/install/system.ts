@@ -39,6 +39,17 @@ export const propertiesOf = (unit: string): Readonly<Record<string, string>> =>
       .map((line) => line.split(/=(.*)/, 2) as [string, string]),
   );
 
+/** A property of a service with its structure, which `systemctl show` flattens. Null if D-Bus does not have it. */
+export function servicePropertyOf(unit: string, name: string): unknown {
+  const escaped = unit.replaceAll(
+    /^\d|[^A-Za-z\d]/g,
+    (char) => `_${char.charCodeAt(0).toString(16).padStart(2, '0')}`,
+  );
+  const [service, path] = ['org.freedesktop.systemd1', `/org/freedesktop/systemd1/unit/${escaped}`];
+  const json = outputOf('busctl', '--json=short', 'get-property', service, path, `${service}.Service`, name);
+  return json === null ? null : (JSON.parse(json) as { readonly data: unknown }).data;
+}
+
 /** Where an operator's own unit is, or the link to one. */
 export const unitPath = (unit: string): string => `/etc/systemd/system/${unit}`;
 
@@ -49,12 +60,12 @@ export const logOf = (unit: string): string =>
 /** Waits until a unit that has just been started is ready. Returns false if its process ends first, or the time is up. */
 export async function becomesReady(
   unit: string,
-  isReady: () => boolean,
+  isReady: () => boolean | Promise<boolean>,
   timeoutMs: number,
 ): Promise<boolean> {
   const { MainPID: pid = '0' } = propertiesOf(unit);
-  const check = (): 'ready' | 'ended' | false => {
-    const wasReady = isReady();
+  const check = async (): Promise<'ready' | 'ended' | false> => {
+    const wasReady = await isReady();
     return existsSync(`/proc/${pid}`) ? wasReady && 'ready' : 'ended';
   };
   return (await poll(check, { delayMs: POLL_MS, timeoutMs })) === 'ready';

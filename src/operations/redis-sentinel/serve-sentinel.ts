@@ -12,7 +12,12 @@ import { messageOf } from '../../common/errors.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
 import { backlogOf } from '../../server/listeners/socket-port.ts';
 import { bindName, PROTECTED, WILDCARDS } from '../../server/ports/bind-address.ts';
-import { checkEnvironment, writePidFile } from '../redis-server/surroundings.ts';
+import {
+  checkEnvironment,
+  checkSupervisor,
+  notifyReady,
+  writePidFile,
+} from '../redis-server/surroundings.ts';
 import { invalid } from '../redis-server/syntax.ts';
 import { Client } from './client.ts';
 import type { SentinelConfig } from './config.ts';
@@ -98,8 +103,9 @@ async function listen(sentinel: Sentinel<Client>): Promise<Server[]> {
 }
 
 export async function startSentinel(config: SentinelConfig, logger: Logger) {
-  const { bind, port, tls, directory, warnings, isSupervised } = config.process;
-  checkEnvironment(process.env, { isOpen: isOpen(config), isSupervised });
+  const { bind, port, tls, directory, warnings } = config.process;
+  checkEnvironment(process.env, isOpen(config));
+  checkSupervisor(config.process);
   if (config.ignored.size > 0)
     logger.info({}, `ignoring directives that do not apply to kvraft: ${[...config.ignored].join(' ')}`);
   for (const warning of warnings.values()) logger.warn({}, warning);
@@ -123,5 +129,6 @@ export async function startSentinel(config: SentinelConfig, logger: Logger) {
   for (const group of groups) group.beginAnnouncing();
   logger.info({ bind, port, tlsPort: tls.port || undefined }, `Sentinel ID is ${sentinel.id}`);
   logger.info({}, 'Ready to accept connections');
+  notifyReady(config.process, logger);
   return { shutdown, stop: () => stop(servers) };
 }

@@ -467,10 +467,14 @@ const operation: readonly Row[] = [
         );
     },
   ),
-  {
-    ...warned('supervised', /^no$/i, 'kvraft does not notify a supervisor: under systemd, use `Type=exec`'),
-    apply: (settings, value) => (settings.isSupervised = /^(systemd|auto)$/i.test(value)),
-  },
+  translated(
+    'supervised',
+    'with `systemd` or `auto`, reports readiness through `systemd-notify`, so the unit needs `NotifyAccess=all`',
+    (settings, value, directive) =>
+      /^(no|systemd|auto)$/i.test(value)
+        ? (settings.isSupervised = !/^no$/i.test(value))
+        : ignoreValue(settings, directive, 'kvraft notifies only systemd'),
+  ),
   ignored(
     `syslog-* log-format log-timestamp-format always-show-logo set-proc-title proc-title-template crash-*
     oom-score-adj-values disable-thp *-cpulist *_cpulist shutdown-* ignore-warnings use-exit-on-panic watchdog-period debug-context

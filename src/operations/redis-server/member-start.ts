@@ -64,7 +64,7 @@ export async function startMember(setup: MemberSetup, launcher: Launcher): Promi
   const hasOwnFiles = plan !== null || (isPrimary && stage === 'alone');
   const files = hasOwnFiles ? NO_CHANGED_FILES : await memberFiles(volume, translation, logger);
   if (stage === 'joining') volume.updateRecord({ names: translation.files });
-  for (const mark of ['unchanged', 'nosave', 'not-ready'] as const) volume.unmark(mark);
+  for (const mark of ['unchanged', 'nosave'] as const) volume.unmark(mark);
   const launched = await launch();
   const { server } = launched;
   const replicas = new ReplicaSet({ ...setup, ...launched, clock, host, files, usesTls: launcher.usesTls });

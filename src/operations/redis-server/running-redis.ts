@@ -1,5 +1,8 @@
 /** Compares a running Redis with its configuration, which is all that kvraft gets. CONFIG SET can have changed it since its start. */
+import { once } from 'node:events';
 import { realpathSync } from 'node:fs';
+import { connect } from 'node:net';
+import { resolve } from 'node:path';
 import { ReplyError, type Commands, type RedisReply } from '../../api/collections/commands.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { hasCode, messageOf } from '../../common/errors.ts';
@@ -20,6 +23,31 @@ const REWRITE = 'run CONFIG REWRITE in Redis, or correct the file';
 /** Any rule makes Redis save at its stop. This one never applies before. */
 const DISTANT_RULE = '86400 1000000000';
 
+function hostOf(bind: readonly string[]): string {
+  const first = bindName(bind[0] ?? '*');
+  return /^(?:\*|0\.0\.0\.0)$/.test(first) ? '127.0.0.1' : /^::\*?$/.test(first) ? '::1' : first;
+}
+
+/** Whether a server listens at the configuration's port, or else at its Unix socket. */
+export async function acceptsConnections({
+  bind,
+  port,
+  tls,
+  socket,
+  directory,
+}: Translation): Promise<boolean> {
+  const open = port || tls.port;
+  const connection = open === 0 ? connect(resolve(directory, socket.path)) : connect(open, hostOf(bind));
+  try {
+    await once(connection, 'connect', { signal: AbortSignal.timeout(TIMEOUT_MS) });
+    return true;
+  } catch {
+    return false;
+  } finally {
+    connection.destroy();
+  }
+}
+
 /** Returns null if the configuration has no plain port, or no password as text. */
 function askerOf(
   { bind, port }: Translation,
@@ -27,9 +55,7 @@ function askerOf(
 ): ((commands: Commands) => Promise<RedisReply[]>) | null {
   const password = users.wasDefaultOpen ? '' : users.initial.get(DEFAULT_USER)?.texts[0];
   if (port === 0 || password === undefined) return null;
-  const first = bindName(bind[0] ?? '*');
-  const host = /^(?:\*|0\.0\.0\.0)$/.test(first) ? '127.0.0.1' : /^::\*?$/.test(first) ? '::1' : first;
-  const endpoint = { host, port, address: `port ${port}`, tls: null, timeoutMs: TIMEOUT_MS };
+  const endpoint = { host: hostOf(bind), port, address: `port ${port}`, tls: null, timeoutMs: TIMEOUT_MS };
   return (commands) =>
     askOnce({ ...endpoint, kind: 'Redis', username: '', password: decodeUtf8(password) }, commands);
 }

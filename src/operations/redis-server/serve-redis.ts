@@ -10,7 +10,7 @@ import { startRuns, type Run } from './member-start.ts';
 import { startRun } from './server-run.ts';
 import { removeGuard } from './start-guard.ts';
 import { saveStoppedMember } from './stopped-save.ts';
-import { checkEnvironment, redisRunningIn, writePidFile } from './surroundings.ts';
+import { checkEnvironment, checkSupervisor, redisRunningIn, writePidFile } from './surroundings.ts';
 import type { Translation } from './translate.ts';
 import { Volume } from './volume.ts';
 
@@ -32,10 +32,8 @@ export async function prepareRedis(translation: Translation) {
   const volume = new Volume(translation.directory);
   applyToldRole(volume, translation.replication);
   const configured = new ConfiguredUsers(translation, volume);
-  checkEnvironment(process.env, {
-    isOpen: configured.wasDefaultOpen,
-    isSupervised: translation.isSupervised,
-  });
+  checkEnvironment(process.env, configured.wasDefaultOpen);
+  checkSupervisor(translation);
   replicaCount(process.env);
   await lockDirectory(volume.volume);
   let run: Run;

@@ -30,6 +30,7 @@ import { credentialsOf, networkOf } from './replicas/contact.ts';
 import { isCache, replicaConfigOf } from './replicas/replica-config.ts';
 import { successorOf } from './replicas/own-address.ts';
 import { Saves } from './saves.ts';
+import { notifyReady } from './surroundings.ts';
 import type { Translation } from './translate.ts';
 import { setUsers } from './users.ts';
 import type { Volume } from './volume.ts';
@@ -234,7 +235,6 @@ export async function startRun(parts: RunParts): Promise<Run> {
     });
     const progress = new LoadProgress(nodeClock, logger);
     const waiting = newSaves(progress);
-    volume.mark('not-ready');
     await server.serveRedis(settings, waiting);
     await load(file, toLoad, setup, progress.reporter);
     await asOwner(server, async (client) => {
@@ -244,7 +244,6 @@ export async function startRun(parts: RunParts): Promise<Run> {
     await server.configureRedis(settings);
     if (phase === 'starting') phase = 'serving';
     waiting.loaded();
-    volume.unmark('not-ready');
   };
   let configureLater = isAlone ? null : configure;
   /** An interrupted restore refuses the requests until it has been repeated, and probes must not wait for that. */
@@ -273,6 +272,7 @@ export async function startRun(parts: RunParts): Promise<Run> {
       warnOfOutputLimits(settings, server, logger);
     });
     logReady(settings, logger);
+    notifyReady(translation, logger);
     replicas.start(configureLater);
   };
   const open = (): Promise<void> =>

@@ -67,7 +67,7 @@ export interface Settings {
   pidFile: string;
   /** Whether the command returns once the server is running in the background. */
   isDaemon: boolean;
-  /** Whether Redis would notify systemd. */
+  /** Whether the server notifies systemd. */
   isSupervised: boolean;
   files: FileNames;
   saveRules: readonly SaveRule[];

@@ -1,4 +1,5 @@
 /** What surrounds the server: its environment, its supervisor, and a Redis that has not stopped. */
+import { execFile } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import type { Logger } from '../../base/logger.ts';
@@ -6,27 +7,45 @@ import { orNull } from '../../base/or-null.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { messageOf } from '../../common/errors.ts';
 import type { Environment } from '../../server/config/fields.ts';
+import { propertiesOf } from '../install/system.ts';
 import { invalid } from './syntax.ts';
 import type { Translation } from './translate.ts';
 
 /** `kvraft server` takes its password from these in its image. */
 const PASSWORD_VARIABLES = ['KVRAFT_PASSWORD', 'KVRAFT_PASSWORD_FILE'];
 
-/** Throws if the environment expects a password or a notification that the server would not provide. */
-export function checkEnvironment(
-  environment: Environment,
-  { isOpen, isSupervised }: { readonly isOpen: boolean; readonly isSupervised: boolean },
-): void {
-  const isSet = (name: string): boolean => (environment[name] ?? '') !== '';
-  const variable = PASSWORD_VARIABLES.find(isSet);
+/** Throws if the environment expects a password that the server would not require. */
+export function checkEnvironment(environment: Environment, isOpen: boolean): void {
+  const variable = PASSWORD_VARIABLES.find((name) => (environment[name] ?? '') !== '');
   if (isOpen && variable !== undefined)
     throw invalid(
       `${variable} does not apply to redis-server, so clients would need no password: set requirepass, or unset the variable`,
     );
-  if (isSupervised && isSet('NOTIFY_SOCKET'))
+}
+
+const isAwaited = ({ isSupervised }: Translation): boolean =>
+  isSupervised && (process.env['NOTIFY_SOCKET'] ?? '') !== '';
+
+/** Throws if systemd would wait for a notification, and ignore that of `notifyReady`. */
+export function checkSupervisor(translation: Translation): void {
+  if (!isAwaited(translation)) return;
+  const unit = /\/([^/\n]+\.service)$/m.exec(
+    orNull(() => readFileSync('/proc/self/cgroup', 'utf8')) ?? '',
+  )?.[1];
+  const { MainPID: pid, NotifyAccess: access } = unit === undefined ? {} : propertiesOf(unit);
+  if (pid === String(process.pid) && access !== 'all')
     throw invalid(
-      'systemd is waiting for a notification that kvraft cannot send: run sudo kvraft install --redis, or set Type=exec in the unit and use --supervised no',
+      "systemd would ignore kvraft's notification, which comes from another process: run sudo kvraft install --redis, or set NotifyAccess=all in the unit",
     );
+}
+
+/** Notifies systemd through its own program, because Node.js has no datagram sockets in the Unix domain. */
+export function notifyReady(translation: Translation, logger: Logger): void {
+  if (!isAwaited(translation)) return;
+  execFile('systemd-notify', ['--ready', '--status=Ready to accept connections'], (error) => {
+    if (error !== null)
+      logger.error({}, `cannot notify systemd that the server is ready: ${error.message.trim()}`);
+  });
 }
 
 /** The file exists until the process exits. As in Redis, a failure is only logged, because the sample file names a directory of root. */

@@ -1,10 +1,10 @@
 /** `kvraft install --redis`: makes the systemd unit of a Redis run `kvraft redis-server`, or else leaves it running Redis. */
 import { existsSync, mkdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
+import { orNull } from '../../base/or-null.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
-import { areListening } from '../install/ports.ts';
 import { claimUnit, runSteps, type Step, type StepOptions } from '../install/steps.ts';
 import { becomesReady, failure, logOf, outputOf, run, userNamed } from '../install/system.ts';
 import { checkProgram } from '../install/unit-program.ts';
@@ -15,10 +15,10 @@ import {
   dropInText,
   findRedisUnit,
   isRunning,
-  kvraftArguments,
+  kvraftWords,
   type RedisUnit,
 } from './redis-unit.ts';
-import { checkRunningRedis } from './running-redis.ts';
+import { acceptsConnections, checkRunningRedis } from './running-redis.ts';
 import { isGuarded } from './start-guard.ts';
 import { checkEnvironment, isRedisProcess } from './surroundings.ts';
 import { translate, type Translation } from './translate.ts';
@@ -38,11 +38,25 @@ export async function swapRedis(
   await claimUnit('redis', options);
   const unit = findRedisUnit(given);
   const { name, properties, dropInFile } = unit;
-  const argumentText = kvraftArguments(unit, options.skipUnsupported ? ['--skip-unsupported'] : []);
-  const { translation, volume, users } = accepted(unit, argumentText);
+  const words = kvraftWords(unit, options.skipUnsupported ? ['--skip-unsupported'] : []);
+  const { translation, volume, users } = accepted(unit, words);
   const runsRedis = isRunning(unit) && isRedisProcess(properties['MainPID'] ?? '');
-  if (isRunning(unit) && !runsRedis && isServing(translation, volume))
-    return reporter.info(`${name} already runs kvraft`);
+  const text = dropInText(words);
+  const write: Step = {
+    what: `write ${dropInFile}`,
+    run() {
+      mkdirSync(dirname(dropInFile), { recursive: true });
+      replaceFile(dropInFile, text, DROP_IN_MODE);
+      run('systemctl', 'daemon-reload');
+    },
+  };
+  if (properties['SubState'] === 'running' && !runsRedis) {
+    const isCurrent = orNull(() => readFileSync(dropInFile, 'utf8')) === text;
+    if (!isCurrent) await runSteps([write], options, reporter);
+    return reporter.info(
+      `${name} already runs kvraft${isCurrent ? '' : '; the drop-in applies from its next start'}`,
+    );
+  }
   checkProgram(userNamed(properties['User'] || 'root'), unit.variables);
   if (runsRedis && volume.isLoaded && !volume.has('unchanged'))
     throw refused(
@@ -51,29 +65,15 @@ export async function swapRedis(
   // Once kvraft has data of its own, Redis's files can be older.
   const canGoBack = runsRedis || !volume.isLoaded;
   const wasStarted = properties['ActiveState'] !== 'inactive' || existsSync(dropInFile);
-  const write = (): void => {
-    mkdirSync(dirname(dropInFile), { recursive: true });
-    replaceFile(dropInFile, dropInText(argumentText), DROP_IN_MODE);
-  };
-  await runSteps(
-    [
-      ...(runsRedis ? await checkRunningRedis(translation, users, reporter) : []),
-      { what: `write ${dropInFile}`, run: write },
-    ],
-    options,
-    reporter,
-  );
+  const checks = runsRedis ? await checkRunningRedis(translation, users, reporter) : [];
+  await runSteps([...checks, write], options, reporter);
   // An interrupted command has left kvraft loading.
   const isLoading = isRunning(unit) && !runsRedis;
   try {
     const what = isLoading
       ? 'wait until kvraft has loaded the data'
       : `restart ${name}, and wait until kvraft has loaded the data`;
-    await runSteps(
-      [{ what, run: () => start(name, translation, volume, !isLoading, runsRedis) }],
-      options,
-      reporter,
-    );
+    await runSteps([{ what, run: () => start(name, translation, !isLoading, runsRedis) }], options, reporter);
   } catch (error) {
     if (!canGoBack) throw error;
     await runSteps(returnSteps(unit, translation, wasStarted), options, reporter);
@@ -86,50 +86,33 @@ export async function swapRedis(
 }
 
 /** Reads the configuration as the server will. */
-function accepted(unit: RedisUnit, argumentText: string) {
+function accepted(unit: RedisUnit, words: readonly string[]) {
   const directory = /\/.*/.exec(unit.properties['WorkingDirectory'] ?? '')?.[0] ?? '/';
   try {
-    const translation = translate(argumentsIn(unit, argumentText), directory, false);
+    const translation = translate(argumentsIn(unit, words), directory, false);
     const volume = new Volume(translation.directory);
     const users = new ConfiguredUsers(translation, volume);
-    checkEnvironment(unit.variables, { isOpen: users.wasDefaultOpen, isSupervised: false });
+    checkEnvironment(unit.variables, users.wasDefaultOpen);
     return { translation, volume, users };
   } catch (error) {
     throw error instanceof KvraftError ? refused(error.message) : error;
   }
 }
 
-/** kvraft marks its volume before it opens its Redis ports for a load, so the order of these checks matters. */
-const isServing = (translation: Translation, volume: Volume): boolean =>
-  isListening(translation) && !volume.has('not-ready');
-
-function isListening({ port, tls, socket }: Translation): boolean {
-  const hasSocket =
-    socket.path === '' || readFileSync('/proc/net/unix', 'utf8').includes(`${basename(socket.path)}\n`);
-  return hasSocket && areListening([port, tls.port].filter((each) => each !== 0));
-}
-
-/** A load takes as long as the data needs, so only the end of the process counts as a failure. */
-async function start(
-  unit: string,
-  translation: Translation,
-  volume: Volume,
-  restarts: boolean,
-  runsRedis: boolean,
-): Promise<void> {
-  run('systemctl', 'daemon-reload');
+/** systemctl returns once kvraft has reported that it is ready, or has exited. */
+function start(unit: string, translation: Translation, restarts: boolean, runsRedis: boolean): void {
   const { directory, files } = translation;
   const savedAtMs = (): number | undefined =>
     statSync(join(directory, files.snapshot), { throwIfNoEntry: false })?.mtimeMs;
   const before = savedAtMs();
   // Unlike a stop and a start, this also brings back the units that require Redis.
-  const hasStarted = !restarts || outputOf('systemctl', 'restart', unit) !== null;
+  const hasStarted = outputOf('systemctl', restarts ? 'restart' : 'start', unit) !== null;
   // systemd kills a Redis whose last save fails or takes too long, and the restart still succeeds.
   if (runsRedis && !files.isAppendOnly && savedAtMs() === before)
     throw failure(
       `Redis has not saved at its stop, so its files may lack its latest writes. The log ends with:\n${logOf(unit)}`,
     );
-  if (!hasStarted || !(await becomesReady(unit, () => isServing(translation, volume), Infinity)))
+  if (!hasStarted)
     throw failure(
       `kvraft has not started: correct the cause, and repeat this command. The log ends with:\n${logOf(unit)}`,
     );
@@ -157,9 +140,10 @@ const returnSteps = ({ name, dropInFile }: RedisUnit, translation: Translation, 
         run('kvraft', 'redis-server', '--dir', translation.directory, '--write-back');
       outputOf('systemctl', 'reset-failed', name);
       if (!starts) return;
+      // Not every Redis notifies systemd.
       const isBack =
         outputOf('systemctl', 'start', name) !== null &&
-        (await becomesReady(name, () => isListening(translation), Infinity));
+        (await becomesReady(name, () => acceptsConnections(translation), Infinity));
       if (!isBack) throw failure(`neither kvraft nor Redis has started. The log ends with:\n${logOf(name)}`);
       // As in a restart, the failure of another unit is not Redis's.
       for (const unit of dependents) if (!isActive(unit)) outputOf('systemctl', 'start', unit);

@@ -8,7 +8,6 @@
  *       users.json      fingerprints of the users at the last start, ACL LOAD or ACL SAVE
  *       loading         exists until a load is complete, and has the `EarlierData` that the load replaces, if any
  *       replacing       is that file while the earlier data moves away or back
- *       not-ready       exists while the Redis ports answer LOADING for a load, which lasts a little longer than `loading`
  *       unchanged       exists while the server is stopped, and its keys are those that Redis's files had at the last sync
  *       nosave          exists while the server is stopped by SHUTDOWN NOSAVE, which gives up the writes since the last sync
  *       plain-acl       exists once the server has started with users that do not depend on release 5's quoting in an ACL file
@@ -64,7 +63,7 @@ const LONE_SERVER: MemberRecord = { stage: 'alone', serverId: ALONE, replaces: [
 export const REPLACED = 'replaced';
 const STAGING = 'write-back';
 
-type Mark = 'loading' | 'replacing' | 'not-ready' | 'unchanged' | 'nosave' | 'plain-acl';
+type Mark = 'loading' | 'replacing' | 'unchanged' | 'nosave' | 'plain-acl';
 
 /** What comes back if a load does not complete. */
 interface EarlierData {

@@ -1,5 +1,6 @@
 /** What `kvraft install` refuses, and `--redis`, on machines with a real systemd. */
 import assert from 'node:assert/strict';
+import { dirname } from 'node:path';
 import { test } from 'node:test';
 import { startDebianRedis, whyNoDebianRedis } from '../../support/site/debian-redis.ts';
 import { assertRefused, HOST, REDIS, untilSucceeds } from '../../support/site/installing.ts';
@@ -106,7 +107,43 @@ test('--redis waits for the end of a long load, and reports one that fails late'
   assert.match((await machine.try(SWAP)).stderr, /kvraft has not started[^]*is as it was/);
   await machine.run(`[ ! -e ${DROP_IN} ]; cat /root/dump.rdb > ${dump}`);
   assert.equal(await machine.run(`${SWAP} > /dev/null; ${REDIS} dbsize`), '300000\n');
+  const dependent = `systemd-run --quiet --pipe -p Requires=redis-server.service -p After=redis-server.service env ${REDIS} dbsize`;
+  assert.equal(await machine.run(`systemctl stop redis-server; ${dependent}`), '300000\n');
 });
+
+test(
+  "--redis keeps the unit's arguments and its system call filter, and updates its drop-in",
+  { skip },
+  async () => {
+    await using site = new Site('10.0.0.1');
+    const machine = await site.boot(HOST);
+    await startDebianRedis(machine, 'secret');
+    await machine.run(`mkdir ${dirname(DROP_IN)}; cat > ${dirname(DROP_IN)}/own.conf <<'END'
+[Service]
+Environment="TUNING=--timeout 77"
+ExecStart=
+ExecStart=/usr/local/bin/redis-server ${CONFIG} --dbfilename "%p \\"100%%\\" $$.rdb" \\
+# A comment can interrupt a line.
+  --notify-keyspace-events '' $TUNING --daemonize no
+END
+    systemctl daemon-reload; systemctl restart redis-server`);
+    const settings = `for each in dbfilename timeout; do ${REDIS} config get $each; done`;
+    await untilSucceeds(machine, `${REDIS} ping | grep PONG`);
+    const filter = 'systemctl show -P SystemCallFilter redis-server';
+    const before = await machine.run(`${settings}; ${filter}`);
+    assert.match(before, /^redis-server "100%" \$\.rdb\ntimeout\n77\n.*epoll_wait/m);
+    assert.equal(await machine.run(`${SWAP} > /dev/null; ${settings}; ${filter}`), before);
+
+    const written = await machine.run(`cat ${DROP_IN}`);
+    await machine.run(`sed -i /^NotifyAccess/d ${DROP_IN}; systemctl daemon-reload`);
+    assert.match(await machine.run(SWAP), /already runs kvraft; the drop-in applies from its next start/);
+    assert.equal(await machine.run(`cat ${DROP_IN}`), written);
+    await machine.try(
+      `sed -i /^NotifyAccess/d ${DROP_IN}; systemctl daemon-reload; systemctl restart redis-server`,
+    );
+    await untilSucceeds(machine, 'journalctl --unit redis-server | grep "set NotifyAccess=all"');
+  },
+);
 
 test('--redis leaves Redis running if its data would not fit', { skip }, async () => {
   await using site = new Site('10.0.0.1');

@@ -11,6 +11,9 @@ const BUNDLE = '/root/kvraft-cluster/server-0';
 const INSTALL = `kvraft install ${BUNDLE}`;
 const REDIS_DATA = '/var/lib/redis/kvraft/server-0';
 const INSTALLED_DATA = '/var/lib/kvraft/server-0';
+/** Returns as soon as the new process exists, long before it is ready. */
+const RESTART = `systemctl stop redis-server; systemctl start --no-block redis-server
+  until grep -qs kvraft /proc/$(systemctl show -P MainPID redis-server)/cmdline; do sleep 0.05; done`;
 const MOVED = /has moved this server's data to \/var\/lib\/kvraft\/server-0/;
 
 /** Writes a bundle for the server in `data`. Like that of `kvraft adopt`, it admits clients without TLS. */
@@ -160,7 +163,7 @@ test(
     await using site = new Site('10.0.0.1');
     const machine = await swappedRedis(site, false);
     await beforeStart(machine, SLEEP);
-    const plan = await machine.run(`systemctl restart redis-server; ${INSTALL} --dry-run`);
+    const plan = await machine.run(`${RESTART}; ${INSTALL} --dry-run`);
     assert.match(plan, /^would disable and mask redis-server.service$/m);
 
     await machine.run(`echo broken > ${BUNDLE}/server.key`);
@@ -187,7 +190,7 @@ test('adopt finds a server that is starting', { skip }, async () => {
   await beforeStart(machine, SLEEP);
   const adopt = `cd /root; rm -rf kvraft-cluster; kvraft adopt ${HOST}`;
   // The server may not be serving yet, but the command must not look for it elsewhere.
-  const { stderr } = await machine.try(`systemctl restart redis-server; ${adopt}`);
+  const { stderr } = await machine.try(`${RESTART}; ${adopt}`);
   assert.doesNotMatch(stderr, /no kvraft server is running|ssh/);
   await assertServes(machine);
   await machine.run(adopt);
