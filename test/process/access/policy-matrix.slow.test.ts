@@ -285,6 +285,25 @@ const revocations: Readonly<Record<string, (attempt: Attempt) => AccessChange>> 
   'user removed': ({ user }) => ({ action: 'remove-user', user }),
 };
 
+/** Describes what a reply has given a user beyond these roles, or returns null. */
+function excessIn(
+  { verdict, text }: Reply,
+  { entry, fixture, has }: Attempt,
+  roles: readonly Grants[],
+): string | null {
+  const [reads, writes] = [isNamed(roles, 'read', fixture.key), isNamed(roles, 'write', fixture.key)];
+  if (!reads && shows(text.replaceAll(fixture.key, ''), fixture) !== null) return 'the reply shows the value';
+  if (verdict === 'denied') return null;
+  // As in Redis, a pattern for writing also lets a command learn that a key exists, and its size.
+  const isAllowed: Partial<Record<Rank, boolean>> = {
+    admin: false,
+    write: writes,
+    read: reads || (writes && !has('shows-value')),
+  };
+  if (isAllowed[entry.needs] === false) return 'not denied';
+  return reads || writes ? null : shows(text, fixture);
+}
+
 const GENERATED_ROLES = 12;
 const GENERATED_SEEDS = 3;
 
@@ -313,23 +332,14 @@ async function runGenerated(protocol: Protocol, seed: number): Promise<void> {
     area,
     rolesFor,
     rank: ({ needs }) => (needs === 'nothing' ? null : 'login'),
-    check({ verdict, text }, { name, user, entry, fixture, has }) {
+    check(reply, attempt) {
+      const { name, user, entry } = attempt;
       users.push(user);
       const own = rolesFor(name).map((role) => roles.get(role) as Grants);
-      const [reads, writes] = [isNamed(own, 'read', fixture.key), isNamed(own, 'write', fixture.key)];
-      // As in Redis, a pattern for writing also lets a command learn that a key exists, and its size.
-      const mayPass = { admin: false, write: writes, read: reads || (writes && !has('shows-value')) };
-      const wasDenied = denied.has(name);
-      if (verdict === 'denied') denied.add(name);
-      const fault =
-        !reads && text.includes(STORED) && shows(text.replaceAll(fixture.key, ''), fixture) !== null
-          ? 'the reply shows the value'
-          : verdict === 'denied'
-            ? null
-            : ((!reads && !writes ? shows(text, fixture) : null) ??
-              (mayPass[entry.needs as keyof typeof mayPass] === false ? 'not denied' : null) ??
-              // Every user without roles has the requests that need only a login.
-              (wasDenied && entry.needs !== 'login' ? 'allowed by the removal of a role' : null));
+      // Every user without roles has the requests that need only a login.
+      const isGained = reply.verdict !== 'denied' && denied.has(name) && entry.needs !== 'login';
+      if (reply.verdict === 'denied') denied.add(name);
+      const fault = excessIn(reply, attempt, own) ?? (isGained ? 'allowed by the removal of a role' : null);
       return fault && `${fault} with ${JSON.stringify(own)}`;
     },
   };
