@@ -47,6 +47,7 @@ const REASONS: Readonly<Record<string, readonly Reason[]>> = {
   'server/members/replicaof/member-record.ts': [STEP],
   'server/members/replicaof/replica-source.ts': [STEP, STEP, STEP, 'no-quorum'],
   'server/pod/pod.ts': ['server-down'],
+  'server/ports/redis-ports.ts': ['the caller gets the error'],
   'server/recovery/stopped-member.ts': [STEP],
   'server/runtime/repair.ts': ['data-repaired'],
   'server/runtime/server.ts': [

@@ -11,8 +11,8 @@ export interface Areas {
 }
 
 const COMMAND_RULES = [
-  ...['+@all', '+@all', '+@read', '+@write', '+@pubsub', '+get', '+set', '+del', '+scan'],
-  ...['-@write', '-@read', '-@dangerous', '-get', '-scan', '-del', '-select'],
+  ...['+@read', '+@write', '+@pubsub', '+get', '+set', '+del', '+scan'],
+  ...['-@write', '-@read', '-@fast', '-@slow', '-@dangerous', '-get', '-scan', '-del', '-select'],
 ];
 
 /** As in Redis, a rule that allows one of these needs no key, and ACL SETUSER could grant everything. */
@@ -25,7 +25,9 @@ export function drawRole(prng: Prng, { prefixes, names }: Areas): Grants {
   if (prng.chance(0.15)) return { ...grants, deny: ['flushall', ...some(['get', 'set', 'del', 'eval'], 2)] };
   if (prng.chance(0.4)) return { ...grants, read: some(prefixes, 2), write: some(prefixes, 2) };
   const patterns = names.flatMap((name) => ['~', '%R~', '%W~', '&'].map((kind) => `${kind}${name}*`));
-  const commands = prng.chance(0.7) ? [...some(['+@all'], 3), ...some(COMMAND_RULES, 3), ...KEYLESS] : [];
+  const commands = prng.chance(0.7)
+    ? [prng.chance(0.7) ? '+@all' : '-@all', ...some(COMMAND_RULES, 3), ...KEYLESS]
+    : [];
   const rules = [...new Set(some(patterns, 3)), ...commands];
   return rules.length === 0 ? grants : { ...grants, rules };
 }

@@ -68,6 +68,9 @@ const keyRows: Readonly<Record<string, Row>> = {
   pexpire: ['write', ['key'], 'pexpire KEY 3600000'],
   setex: ['write', STORES, 'setex KEY 3600 VALUE'],
   psetex: ['write', STORES, 'psetex KEY 3600000 VALUE'],
+  // Without these arguments, a pattern for reading is enough.
+  bitfield: ['write', ['key'], 'bitfield KEY set u8 0 1', EXECUTED],
+  hgetex: ['write', ['key'], 'hgetex KEY persist fields 1 f', EXECUTED],
   move: ['write', ['key'], 'move KEY 0', EXECUTED],
   sort: ['read', ['key'], 'sort KEY', EXECUTED],
   'sort, store': ['write', ['key'], 'sort KEY store KEY', EXECUTED],
