@@ -88,10 +88,12 @@ async function goBack(
   const { from, wasRunning } = journal.plan;
   let state = wasRunning ? ': if the earlier server has stopped, start it again' : '';
   const start = async (unit: string): Promise<void> => {
-    run('systemctl', 'start', unit);
-    state = (await becomesReady(unit, () => serverIn(from) !== undefined, START_MS_MAX))
-      ? `, and ${unit} is started again`
-      : `, but ${unit} has not started: see journalctl --unit ${unit}`;
+    // For a unit that notifies systemd, the command itself fails if the server does.
+    const hasStarted = outputOf('systemctl', 'start', unit) !== null;
+    state =
+      hasStarted && (await becomesReady(unit, () => serverIn(from) !== undefined, START_MS_MAX))
+        ? `, and ${unit} is started again`
+        : `, but ${unit} has not started: see journalctl --unit ${unit}`;
   };
   await runSteps(returnSteps(installation, journal, start), options, reporter);
   return `Everything was put back${state}.`;
