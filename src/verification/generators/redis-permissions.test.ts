@@ -70,7 +70,8 @@ test(
         redis.user = 'root';
         assert.equal(redis.client.do(redis.nowMs, { op: 'access', change }).status, 'ok');
       };
-      for (const { name } of commands) {
+      // As in Redis, a pattern for reading lets XREADGROUP move a consumer group.
+      for (const { name } of commands.filter((row) => row.name !== 'xreadgroup')) {
         for (const fill of ['set', 'hset', 'rpush', 'sadd', 'zadd', 'xadd'])
           callAs(redis, 'root', ...generator.valid(fill));
         const keys = (callAs(redis, 'root', 'keys', '*') as string[]).filter((key) => /^\w+$/.test(key));

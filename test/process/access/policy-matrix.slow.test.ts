@@ -288,7 +288,7 @@ const revocations: Readonly<Record<string, (attempt: Attempt) => AccessChange>> 
 /** Describes what a reply has given a user beyond these roles, or returns null. */
 function excessIn(
   { verdict, text }: Reply,
-  { entry, fixture, has }: Attempt,
+  { name, entry, fixture, has }: Attempt,
   roles: readonly Grants[],
 ): string | null {
   const [reads, writes] = [isNamed(roles, 'read', fixture.key), isNamed(roles, 'write', fixture.key)];
@@ -297,7 +297,8 @@ function excessIn(
   // As in Redis, a pattern for writing also lets a command learn that a key exists, and its size.
   const isAllowed: Partial<Record<Rank, boolean>> = {
     admin: false,
-    write: writes,
+    // Redis counts moving a consumer group as reading.
+    write: writes || (reads && name === 'xreadgroup' && roles.some(({ rules }) => rules !== undefined)),
     read: reads || (writes && !has('shows-value')),
   };
   if (isAllowed[entry.needs] === false) return 'not denied';
