@@ -8,7 +8,7 @@ import { invalid } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { keysOf, rightOf } from '../../state/redis/command.ts';
 import { rowOf } from '../../state/redis/table.ts';
-import { destinationOf, indexOfWord, rewrite, wordOf, type Write } from '../redis/follow/translate.ts';
+import { destinationOf, rewrite, wordOf, type Write } from '../redis/follow/translate.ts';
 import { databaseArgument } from '../redis/selection.ts';
 import type { DirectRedis } from './direct-redis.ts';
 import { keyAfter } from './direct-writes.ts';
@@ -18,13 +18,6 @@ type Args = readonly string[];
 
 /** A request ends at either limit. */
 const REQUEST = { commands: 250, bytes: 64 * 1024 } as const;
-
-/** The errors that depend on the elements of a list. */
-const LIST_ERRORS = /^ERR (no such key|index out of range|One or more scores)/;
-
-/** Whether a command stores a list in which Redis leaves the order of equal weights open, and with LIMIT also their choice. */
-const hasOpenOrder = (name: string, args: Args): boolean =>
-  name === 'sort' && ['by', 'alpha'].every((word) => indexOfWord(args, word, 2) !== -1);
 
 export class CommandApplier {
   /** True if the server that wrote the file caps ENTRIESREAD. */
@@ -39,8 +32,6 @@ export class CommandApplier {
   /** The names of the keys that `#writes` use, or null if they can use others. */
   #usedNames: Set<string> | null = new Set();
   #bytes = 0;
-  /** True once a list can differ from the one that the later commands were written for. */
-  #hasOpenOrder = false;
 
   /** `lose` receives the losses that have no placeholder, possibly several times each. */
   constructor(redis: DirectRedis, lose: (loss: Loss) => void) {
@@ -94,13 +85,7 @@ export class CommandApplier {
         this.#lose(lostLibrary(libraryItem(write.args.join(' ')).name, refusal.message));
         continue;
       }
-      const inherited = await this.#placeholderCauseOf(write);
-      // Redis can meet the same error when it loads the file, and continues.
-      if (inherited === null && this.#hasOpenOrder && LIST_ERRORS.test(refusal.message)) continue;
-      this.#skipWritten(
-        write,
-        inherited ?? unsupported(write.args, refusal.message.replace(/ \(in \S+\)$/, '')),
-      );
+      this.#skipWritten(write, await this.#causeOf(write, refusal));
       const failure = await this.#refusalOf(this.#writes.splice(0));
       if (failure !== null) throw failure;
     }
@@ -113,7 +98,6 @@ export class CommandApplier {
     else if (name === 'function') this.#queue({ database: 0, args });
     else if (name === 'eval' || name === 'evalsha') throw invalid(SCRIPTS);
     else this.#addWrite(name, name === 'xgroup' && this.capsEntriesRead ? capped(args) : args);
-    this.#hasOpenOrder ||= hasOpenOrder(name, args);
   }
 
   #addWrite(name: string, original: Args): void {
@@ -184,13 +168,13 @@ export class CommandApplier {
   }
 
   /** A command that fails on a placeholder has the cause of that placeholder. */
-  async #placeholderCauseOf({ database, args }: Write): Promise<Cause | null> {
+  async #causeOf({ database, args }: Write, refusal: ReplyError): Promise<Cause> {
     const command = rowOf(args);
     for (const name of command === undefined ? [] : keysOf(command, args)) {
       const cause = await causeAt(this.#redis.read, { database, name });
       if (cause !== null) return cause;
     }
-    return null;
+    return unsupported(args, refusal.message.replace(/ \(in \S+\)$/, ''));
   }
 
   /** Applies all writes and returns null, or applies none. */

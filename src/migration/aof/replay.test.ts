@@ -53,12 +53,12 @@ test('a command that gives a key its whole value keeps its place among the other
     assert.equal((await replayed(commands)).join(' '), keys, commands);
 });
 
-test('a command that fails on a list whose order Redis has left open is skipped, as in Redis', async () => {
-  const commands = 'LREM s 0 a; LSET s 0 x; DEL l';
-  const after = (sort: string) =>
-    replayed(`RPUSH l a b; SORT l ${sort} LIMIT 0 1 STORE s; ${commands}; SET k 1`);
-  assert.deepEqual(await after('BY w* ALPHA'), ['0/k=1']);
-  assert.deepEqual(await after('ALPHA'), ['0/k=1', '0/s command (LSET: ERR no such key)']);
+test('a command that fails after a SORT whose order Redis leaves open is a loss, on any key', async () => {
+  const sort = 'RPUSH l a b; SORT l BY w* ALPHA LIMIT 0 1 STORE s; DEL l; LREM s 0 a';
+  for (const key of ['s', 'other'])
+    assert.deepEqual(await replayed(`${sort}; LSET ${key} 0 x`), [
+      `0/${key} command (LSET: ERR no such key)`,
+    ]);
 });
 
 test('hash fields expire only after the last command', async () => {
