@@ -160,7 +160,7 @@ const STATE_SETTINGS = {
     default: 0,
     min: 0,
     max: 80,
-    description: 'the RDB version of the Redis that must be able to read dumps; 80 for Valkey 9, 0 for any',
+    description: 'the RDB version of the Redis that reads the dumps; 80 for Valkey 9, 0 for any',
     note: 'See [The format of dumps](redis.md#the-format-of-dumps).',
     isLimit: false,
     release: 7,

@@ -1,24 +1,15 @@
-/** The number of Redis databases that a cluster has, and its other settings for them. */
+/** The number of Redis databases that a cluster has. */
 import { DEFAULT_DATABASES } from '../api/collections/commands.ts';
-import { DEFAULT_SETTINGS, type StateSettingName } from '../api/settings.ts';
 import { hasCode, invalid } from '../common/errors.ts';
 import type { CallOptions, Client } from './index.ts';
 
-/** The value of a replicated setting, or its default if the cluster is too old to have it. */
-export async function settingOf(
-  client: Client,
-  name: StateSettingName,
-  options: CallOptions = {},
-): Promise<number> {
+export async function databaseCount(client: Client, options: CallOptions = {}): Promise<number> {
   const settings = await client.settings.list(options).catch((error: unknown) => {
     if (hasCode(error, 'UNSUPPORTED_VERSION')) return [];
     throw error;
   });
-  return settings.find((each) => each.name === name)?.value ?? DEFAULT_SETTINGS[name];
+  return settings.find(({ name }) => name === 'redisDatabases')?.value ?? DEFAULT_DATABASES;
 }
-
-export const databaseCount = (client: Client, options?: CallOptions): Promise<number> =>
-  settingOf(client, 'redisDatabases', options);
 
 /** Rejects if keys with the prefix of this database would not be Redis keys. A default database needs no request. */
 export async function requireDatabase(client: Client, database: number, options: CallOptions): Promise<void> {

@@ -13,7 +13,7 @@ import type { Library } from '../../state/redis/libraries.ts';
 import {
   RdbEncoder,
   versionNeededBy,
-  originOf,
+  readerOf,
   versionToWrite,
   warningForVersion,
   type RdbFormat,
@@ -56,8 +56,8 @@ export async function exportRdb(
   await using state = await SavedState.create(prefix);
   const run = { ...request, state };
   await withProgress('reading', reporter, (progress) => download(run, progress));
-  const { keys, version: needed, libraries, originVersion } = await survey(run);
-  const options = { ...request.options, originVersion };
+  const { keys, version: needed, libraries, readerVersion } = await survey(run);
+  const options = { ...request.options, readerVersion };
   const version = versionToWrite(needed, options);
   const location = await withProgress('exporting', reporter, (progress) =>
     target.write(chunksOf(run, { keys, version, libraries }, progress)),
@@ -93,29 +93,32 @@ async function download(
 }
 
 /** The version is at the start of the file, so finding the oldest one that loses nothing takes a pass of its own. */
-async function survey({ state, prefix, signal }: Run): Promise<Surveyed & Pick<RdbFormat, 'originVersion'>> {
+async function survey({ state, prefix, signal }: Run): Promise<Surveyed & Pick<RdbFormat, 'readerVersion'>> {
   let keys = 0;
-  let version: number = VERSION.streams;
+  // The settings can follow the values, so this finds the versions for both the newest and the oldest reader.
+  let [version, oldest]: [number, number] = [VERSION.streams, VERSION.streams];
   const libraries: Library[] = [];
   // Libraries belong to no database, so only an export of all Redis keys has them.
   const onLibrary = REDIS_PREFIX.startsWith(prefix)
     ? (library: Library) => void libraries.push(library)
     : undefined;
-  let originVersion: string | undefined;
+  let readerVersion: number | undefined;
   const onSettings = ({ redisRdbVersion }: SettingChanges): void =>
-    void (originVersion = originOf(redisRdbVersion ?? 0));
+    void (readerVersion = readerOf(redisRdbVersion ?? 0));
   for await (const values of savedValues(await state.open(), prefix, onLibrary, onSettings)) {
     stopIfAborted(signal);
     for (const value of values) {
       keys++;
       version = Math.max(version, versionNeededBy(value));
+      if (oldest < version) oldest = Math.max(oldest, versionNeededBy(value, VERSION.streams));
     }
   }
+  version = Math.min(version, Math.max(oldest, readerVersion ?? version));
   return {
     keys,
     version: libraries.length > 0 ? Math.max(version, VERSION.functions) : version,
     libraries,
-    originVersion,
+    readerVersion,
   };
 }
 

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { RdbError, VERSION } from '../../api/redis/rdb/format.ts';
 import { counted } from '../../base/counted.ts';
 import type { Logger } from '../../base/logger.ts';
-import { settingOf } from '../../client/databases.ts';
 import type { Client } from '../../client/index.ts';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import { supports } from '../../common/releases.ts';
@@ -197,7 +196,7 @@ export async function recordLoad(
   volume.unmark('loading');
 }
 
-/** Makes the dumps of all members readable for the Redis whose files this volume has loaded, unless an administrator has chosen a format. */
+/** Makes the dumps of all members prefer the format of the files that this volume has loaded, unless the setting has a value, even 0. */
 export async function shareOrigin(
   client: Client,
   { volume, logger }: Pick<LoadParts, 'volume' | 'logger'>,
@@ -205,7 +204,8 @@ export async function shareOrigin(
 ): Promise<void> {
   const { rdbVersion } = volume.record;
   if (rdbVersion === undefined || !supports(release, 'originFormat')) return;
-  if ((await settingOf(client, 'redisRdbVersion')) !== 0) return;
+  const settings = await client.settings.list();
+  if (settings.some(({ name, source }) => name === 'redisRdbVersion' && source === 'cluster')) return;
   try {
     await client.settings.set('redisRdbVersion', Math.min(Number(rdbVersion), VERSION.redisMax));
   } catch (error) {

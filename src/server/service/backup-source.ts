@@ -9,7 +9,7 @@ import type { HoldOutcome, ReadOutcome, StateHolder } from '../../replication/re
 import { StateBackup } from '../../state/backup/backup.ts';
 import { StateDump, type DumpOptions } from '../../state/backup/dump.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
-import { listpackFormFor, originOf } from '../../state/redis/rdb-encoder.ts';
+import { listpackFormFor, readerOf } from '../../state/redis/rdb-encoder.ts';
 import type { Authorizer } from './access/authorizer.ts';
 import type { Principal } from './access/principal.ts';
 import type { AccessRequest } from './requests.ts';
@@ -75,17 +75,13 @@ export class BackupSource {
     omitsKeys: boolean,
     done: (dump: StateDump | KvraftError) => void,
   ): void {
-    const optionsFor = (origin: string | undefined) => ({
-      omitsKeys,
-      rdbListpacks: listpackFormFor(origin),
-      keepsLibraries: true,
-    });
+    const optionsFor = (reader: number | undefined) => ({ omitsKeys, rdbListpacks: listpackFormFor(reader) });
     this.#openDump(principal, optionsFor, done, false);
   }
 
   #openDump(
     principal: Principal,
-    optionsFor: (originVersion: string | undefined) => DumpOptions,
+    optionsFor: (readerVersion: number | undefined) => DumpOptions,
     done: (dump: StateDump | KvraftError) => void,
     isStale: boolean,
   ): void {
@@ -97,9 +93,8 @@ export class BackupSource {
       clock.monotonicMs() + limits.pinMsMax,
       ({ state, stampMs }) => {
         // Before the read barrier, a follower can still have an earlier value.
-        const origin = originOf(machine.settings.redisRdbVersion);
-        const options = optionsFor(origin);
-        const format = { ...options, originVersion: options.originVersion ?? origin };
+        const readerVersion = readerOf(machine.settings.redisRdbVersion);
+        const format = { ...optionsFor(readerVersion), readerVersion };
         return new StateDump(state, stampMs, clock.wallMs(), format, memory);
       },
       done,

@@ -83,9 +83,9 @@ export class StateDump {
     // The version is at the start of the file, so finding the oldest one that loses nothing takes a pass of its own.
     for (const live of omitsKeys ? [] : this.#keys.scan()) {
       if (live === null) yield NOTHING;
-      else this.#count(live);
+      else this.#count(live, format.readerVersion);
     }
-    totals.rdbVersion = versionToWrite(totals.neededRdbVersion, format, libraries.length);
+    totals.rdbVersion = versionToWrite(totals.neededRdbVersion, format);
     const encoder = new RdbEncoder(totals.rdbVersion, this.#wallTimeMs, format.rdbListpacks);
     yield* encoder.addLibraries(libraries.splice(0));
     for (const live of omitsKeys ? [] : this.#keys.scan()) {
@@ -95,7 +95,7 @@ export class StateDump {
     yield encoder.end();
   }
 
-  #count(live: LiveRecord & RedisKey): void {
+  #count(live: LiveRecord & RedisKey, readerVersion: number | undefined): void {
     const { totals } = this;
     const { name, record } = live;
     const type = collectionType(record);
@@ -109,7 +109,10 @@ export class StateDump {
         ? VERSION.activeTimes
         : 0;
     if (totals.neededRdbVersion < neededMax)
-      totals.neededRdbVersion = Math.max(totals.neededRdbVersion, versionNeededBy(this.#keys.read(live)));
+      totals.neededRdbVersion = Math.max(
+        totals.neededRdbVersion,
+        versionNeededBy(this.#keys.read(live), readerVersion),
+      );
   }
 
   #read(live: LiveRecord & RedisKey): SavedValue {

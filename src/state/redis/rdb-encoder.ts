@@ -24,29 +24,31 @@ export interface SavedValue extends RedisKey {
 export interface RdbFormat {
   /** By default, the oldest version that loses nothing. */
   readonly rdbVersion?: string | undefined;
-  /** The newest version that the server of origin can read, if it is known to be a Redis. */
+  /** The newest version that the Redis which is to take the data back can read. The file has it, even if that loses something. */
   readonly originVersion?: string | undefined;
-  /** If true, function libraries take precedence over an origin that has none. It is for a client that would see no warning. */
-  readonly keepsLibraries?: boolean;
+  /** The version of the server that is expected to read the file. It applies only as far as that loses nothing. */
+  readonly readerVersion?: number | undefined;
   /** Without it, a stream for which the form matters is refused. */
   readonly rdbListpacks?: ListpackForm | undefined;
 }
 
-/** The `originVersion` that the setting `redisRdbVersion` stands for. */
-export const originOf = (setting: number): string | undefined =>
-  setting < VERSION.streams || isValkey(setting) ? undefined : String(setting);
+/** The `readerVersion` that the setting `redisRdbVersion` stands for. */
+export const readerOf = (setting: number): number | undefined =>
+  setting < VERSION.streams || isValkey(setting) ? undefined : setting;
 
-/** The form for a client that cannot choose one. Without an origin, it is that of the version of Redis that the server reports. */
-export const listpackFormFor = (originVersion: string | undefined): ListpackForm =>
-  Number(originVersion) >= VERSION.compactListpacks ? 'compact' : 'padded';
+/** The form for a client that cannot choose one. Without a reader, it is that of the version of Redis that the server reports. */
+export const listpackFormFor = (readerVersion = 0): ListpackForm =>
+  readerVersion >= VERSION.compactListpacks ? 'compact' : 'padded';
 
 /** Converts an expiry time from log time to the wall clock, given both clocks at one moment. */
 export const wallTimeAt = (atMs: number, logTimeMs: number, wallTimeMs: number): number =>
   Math.min(Math.round(atMs - logTimeMs + wallTimeMs), Number.MAX_SAFE_INTEGER);
 
-/** The oldest RDB version that loses nothing of a value. */
-export const versionNeededBy = ({ value, clock }: Pick<SavedValue, 'value' | 'clock'>): number =>
-  value instanceof Uint8Array ? VERSION.streams : outlineOf(value, clock).version;
+/** The oldest RDB version that loses nothing of a value. See `outlineOf` for the effect of a reader. */
+export const versionNeededBy = (
+  { value, clock }: Pick<SavedValue, 'value' | 'clock'>,
+  readerVersion?: number,
+): number => (value instanceof Uint8Array ? VERSION.streams : outlineOf(value, clock, readerVersion).version);
 
 /**
  * The version of a file, given the highest that its values need. Redis and Valkey cannot read each other's expiry times of hash fields,
@@ -54,14 +56,15 @@ export const versionNeededBy = ({ value, clock }: Pick<SavedValue, 'value' | 'cl
  */
 export function versionToWrite(
   needed: number,
-  { rdbVersion, originVersion, keepsLibraries }: RdbFormat,
-  libraryCount = 0,
+  { rdbVersion, originVersion, readerVersion }: RdbFormat,
 ): number {
   if (rdbVersion !== undefined) return Number(rdbVersion);
+  if (needed >= VERSION.fieldTtls) {
+    const reader = Number(originVersion ?? readerVersion ?? VERSION.valkeyMin);
+    return reader < VERSION.fieldTtls || isValkey(reader) ? VERSION.valkeyMin : VERSION.fieldTtls;
+  }
   const origin = Number(originVersion ?? VERSION.activeTimes);
-  if (needed >= VERSION.fieldTtls) return origin >= VERSION.fieldTtls ? VERSION.fieldTtls : VERSION.valkeyMin;
-  if (origin >= VERSION.activeTimes) return needed;
-  return libraryCount > 0 && keepsLibraries === true ? VERSION.functions : origin;
+  return origin >= VERSION.activeTimes ? needed : origin;
 }
 
 /** Describes what a file lacks because its version is older than the needed one, or which servers cannot load it. Null if neither applies. */
@@ -73,6 +76,9 @@ export function warningForVersion(
 ): string | null {
   if (needed >= VERSION.fieldTtls && format.rdbVersion === undefined && isValkey(version))
     return 'hash fields have expiry times, so only Valkey 9 and later can load the file; for Redis 7.4 and later, choose RDB version 12';
+  const { rdbVersion, readerVersion = version } = format;
+  if (rdbVersion === undefined && version > readerVersion)
+    return `the data needs RDB version ${version}, but redisRdbVersion is ${readerVersion}; for that server, choose RDB version ${readerVersion}, which omits what it cannot load`;
   if (version >= needed) return null;
   const libraries = libraryCount > 0 && version < VERSION.functions ? 'the function libraries, ' : '';
   const lost = version < VERSION.streamCounters ? 'the counters of streams and groups, and ' : '';

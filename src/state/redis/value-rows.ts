@@ -14,7 +14,8 @@ const CHUNK = { rows: 256, bytes: 256 * 1024 } as const;
 /** A smaller collection fits into memory whatever the sizes of its elements. */
 const SKEWED_BYTES_MIN = 16 * 1024 * 1024;
 
-export function outlineOf(value: string | Collection, clock: FieldClock): Outline {
+/** For an older reader, a stream's version is lowered as far as that loses nothing. */
+export function outlineOf(value: string | Collection, clock: FieldClock, readerVersion?: number): Outline {
   if (typeof value === 'string')
     return { type: 'string', length: 1, bytes: value.length, version: VERSION.streams };
   const { type, length, trees } = value;
@@ -29,11 +30,35 @@ export function outlineOf(value: string | Collection, clock: FieldClock): Outlin
     type,
     length,
     bytes: trees[0].bytes,
-    version: type === 'stream' ? versionFor(new Stream(value)) : VERSION.streams,
+    version: type === 'stream' ? versionFor(new Stream(value), readerVersion) : VERSION.streams,
   };
 }
 
-function versionFor(stream: Stream): number {
+function versionFor(stream: Stream, readerVersion = Infinity): number {
+  const version = versionWithAllFields(stream);
+  return version <= readerVersion ? version : Math.max(readerVersion, oldestLosslessVersion(stream));
+}
+
+/** The oldest version that lacks only fields which a load derives again, as `stream-reader.ts` does. */
+function oldestLosslessVersion(stream: Stream): number {
+  const groups = stream.groups();
+  for (const group of groups)
+    for (const { activeMs, seenMs } of stream.consumers(group))
+      if (activeMs !== seenMs) return VERSION.activeTimes;
+  const { length } = stream;
+  const entriesThrough = (id: bigint): number => {
+    if (length === 0 || id === stream.lastId) return length;
+    const firstId = stream.idAt(0);
+    return id > firstId ? -1 : Number(id === firstId);
+  };
+  const isDerived =
+    stream.entriesAdded === length &&
+    stream.maxDeletedId === 0n &&
+    groups.every(({ entriesRead, lastId }) => entriesRead === -1 || entriesRead === entriesThrough(lastId));
+  return isDerived ? VERSION.streams : VERSION.streamCounters;
+}
+
+function versionWithAllFields(stream: Stream): number {
   if (stream.groups().some((group) => stream.consumerCount(group) > 0)) return VERSION.activeTimes;
   const hasCounters =
     stream.groupCount > 0 || stream.entriesAdded !== stream.length || stream.maxDeletedId > 0n;

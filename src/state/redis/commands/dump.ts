@@ -14,7 +14,7 @@ import type { Database } from '../database.ts';
 import { ExpiringHash } from '../expiring-hash.ts';
 import { oneKey } from '../key-spec.ts';
 import { Dictionary } from '../dictionary.ts';
-import { listpackFormFor, originOf, versionToWrite } from '../rdb-encoder.ts';
+import { listpackFormFor, readerOf, versionToWrite } from '../rdb-encoder.ts';
 import { Stream, type Consumer, type Group } from '../stream.ts';
 import { outlineOf, rowsOf } from '../value-rows.ts';
 import { COST, costOfBytes, OVERHEAD_BYTES } from '../work.ts';
@@ -36,9 +36,9 @@ function dump(db: Database, [, key]: Args): Reply {
   const stored = db.value(key);
   if (stored === undefined) return null;
   const value = stored instanceof Collection ? stored : (db.string(key) as string);
-  const own = outlineOf(value, db.context);
-  const originVersion = originOf(work.settings.redisRdbVersion);
-  const outline = { ...own, version: versionToWrite(own.version, { originVersion }) };
+  const readerVersion = readerOf(work.settings.redisRdbVersion);
+  const own = outlineOf(value, db.context, readerVersion);
+  const outline = { ...own, version: versionToWrite(own.version, { readerVersion }) };
   function* chargedRows(): Generator<Row, void> {
     for (const row of rowsOf(value, db.context)) {
       work.charge(ROW_COST[outline.type] + 2 * costOfBytes(rowBytes(row)));
@@ -58,7 +58,7 @@ function dump(db: Database, [, key]: Args): Reply {
     count(bytes);
     work.pulse();
   };
-  const payload = encodePayload(outline, chargedRows(), onProgress, listpackFormFor(originVersion));
+  const payload = encodePayload(outline, chargedRows(), onProgress, listpackFormFor(readerVersion));
   count(payload.length);
   return payload;
 }

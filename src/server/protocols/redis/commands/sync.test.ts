@@ -69,7 +69,7 @@ test('a dump can be limited to the function libraries', async (t) => {
   assert.match(await dump('REPLCONF rdb-filter-only functions'), /name=lib\n.*end\)\xff/);
 });
 
-test('a dump has the format of its origin, unless that would lose libraries or the TTLs of fields', async (t) => {
+test('a dump has the format of its origin, unless that would lose data', async (t) => {
   const { open } = await redisStage(t, 2);
   const redis = await open();
   const versionFor = async (origin: number): Promise<string | undefined> => {
@@ -77,11 +77,16 @@ test('a dump has the format of its origin, unless that would lose libraries or t
     return /(?:REDIS|VALKEY)0*(\d+)/.exec(await exchange(await open(1), ['REPLCONF capa eof', 'SYNC']))?.[1];
   };
   const versions = async () => [await versionFor(0), await versionFor(9), await versionFor(14)].join();
-  await redis.expect(['XGROUP CREATE s g 0 MKSTREAM', '+OK'], ['XGROUP CREATECONSUMER s g c', ':1']);
-  assert.equal(await versions(), '11,9,11');
+  await redis.expect(['XGROUP CREATE s g 0 MKSTREAM', '+OK'], ['XADD s 1 f v', /1-0/]);
+  assert.equal(await versions(), '10,9,10');
+  await redis.expect(['XDEL s 1', ':1']);
+  assert.equal(await versions(), '10,10,10');
+  await redis.expect(['XGROUP CREATECONSUMER s g c', ':1']);
+  assert.equal(await versions(), '11,11,11');
+  await redis.expect(['DEL s', ':1']);
   redis.send(['FUNCTION', 'LOAD', "#!lua name=lib\nredis.register_function('f', function() end)"]);
   await redis.next();
-  assert.equal(await versions(), '11,10,11');
+  assert.equal(await versions(), '10,10,10');
   await redis.expect(['HSETEX h EX 1000 FIELDS 1 f v', ':1']);
   assert.equal(await versions(), '80,80,12');
 });
