@@ -105,3 +105,11 @@ test("legacy clients can use the other servers only if they could use the first 
     [true, true, false],
   );
 });
+
+test('clients that leave the only port of a Redis with TLS are said to need a token', () => {
+  const tls = { port: 6_380, cert: '/tls/a.pem', key: '/tls/a.key' };
+  const notesFor = (port: number): string =>
+    planAdoption(surveyOf([{ redis: { ...redis, port, tls } }]), ['a'], {}).notes.join('\n');
+  assert.match(notesFor(0), /cluster's Redis port\. .*a token from kvraft token create/);
+  assert.doesNotMatch(notesFor(6_379), /token/);
+});

@@ -238,7 +238,7 @@ function notesOf(
     ...(redis?.tls == null
       ? []
       : [
-          `Port ${redis.tls.port} of this server keeps a copy of its certificate. Renew it in ${REDIS_TLS_FILES.cert} and ${REDIS_TLS_FILES.key} in /etc/kvraft, or move its clients to the cluster's Redis port.`,
+          `Port ${redis.tls.port} of this server keeps a copy of its certificate. Renew it in ${REDIS_TLS_FILES.cert} and ${REDIS_TLS_FILES.key} in /etc/kvraft, or move its clients to the cluster's Redis port${redis.port === 0 ? ". Redis's passwords do not work there: give each client a token from kvraft token create, for a user other than default" : ''}.`,
         ]),
     ...(tls === null
       ? []
