@@ -50,6 +50,8 @@ export async function swapRedis(
       run('systemctl', 'daemon-reload');
     },
   };
+  // A unit that already runs kvraft can name it by a path, whereas the drop-in looks it up.
+  checkProgram(userNamed(properties['User'] || 'root'), unit.variables);
   if (properties['SubState'] === 'running' && !runsRedis) {
     const isCurrent = orNull(() => readFileSync(dropInFile, 'utf8')) === text;
     if (!isCurrent) await runSteps([write], options, reporter);
@@ -57,7 +59,6 @@ export async function swapRedis(
       `${name} already runs kvraft${isCurrent ? '' : '; the drop-in applies from its next start'}`,
     );
   }
-  checkProgram(userNamed(properties['User'] || 'root'), unit.variables);
   if (runsRedis && volume.isLoaded && !volume.has('unchanged'))
     throw refused(
       `${volume.volume} has data from an earlier start of kvraft: to load that of the running Redis, first move it away`,

@@ -145,6 +145,16 @@ END
   },
 );
 
+test('--redis leaves a unit that runs kvraft alone if the drop-in would not start', { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  const machine = await site.boot(HOST);
+  await startDebianRedis(machine, 'secret');
+  await machine.run(`${SWAP} > /dev/null; mv ${DROP_IN} ${dirname(DROP_IN)}/own.conf
+    echo Environment=PATH=/opt/empty >> ${dirname(DROP_IN)}/own.conf; systemctl daemon-reload`);
+  assert.match((await machine.try(SWAP)).stderr, /a unit could not run kvraft/);
+  await machine.run(`[ ! -e ${DROP_IN} ]`);
+});
+
 test('--redis leaves Redis running if its data would not fit', { skip }, async () => {
   await using site = new Site('10.0.0.1');
   const machine = await site.boot(HOST);
