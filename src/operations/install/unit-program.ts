@@ -26,13 +26,21 @@ export function hiddenPart(path: string, links = 0): string | undefined {
   return hidden ?? (target === null || links === LINKS_MAX ? undefined : hiddenPart(target, links + 1));
 }
 
-/** `user` is null if it does not exist yet. `variables` are those of the unit. */
-export function checkProgram(user: FileOwner | null, variables: Readonly<Record<string, string>>): void {
+/** `user` is null if it does not exist yet. `variables` are those of the unit, and `helpers` the other programs that it runs. */
+export function checkProgram(
+  user: FileOwner | null,
+  variables: Readonly<Record<string, string>>,
+  helpers: readonly string[] = [],
+): void {
   const managers = parseVariables(outputOf('systemctl', 'show-environment') ?? '');
   const path = variables['PATH'] ?? managers['PATH'] ?? DEFAULT_PATH;
   const fault =
     whyNotFound('node', path) ?? whyNotFound('kvraft', path) ?? whyNotRunnable(user ?? NOBODY, path);
-  if (fault === null) return;
+  if (fault === null) {
+    const missing = helpers.map((program) => whyNotFound(program, path)).find((reason) => reason !== null);
+    if (missing === undefined) return;
+    throw refused(`a unit could not run kvraft, because ${missing}`);
+  }
   const steps = [
     ...(whyNotFound('node', path) === null && hasSupportedNode(path)
       ? []

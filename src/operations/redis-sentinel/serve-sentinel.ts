@@ -129,6 +129,9 @@ export async function startSentinel(config: SentinelConfig, logger: Logger) {
   for (const group of groups) group.beginAnnouncing();
   logger.info({ bind, port, tlsPort: tls.port || undefined }, `Sentinel ID is ${sentinel.id}`);
   logger.info({}, 'Ready to accept connections');
-  notifyReady(config.process, logger);
+  await notifyReady(config.process).catch(async (error: unknown) => {
+    await stop(servers);
+    throw error;
+  });
   return { shutdown, stop: () => stop(servers) };
 }

@@ -272,8 +272,8 @@ export async function startRun(parts: RunParts): Promise<Run> {
       warnOfOutputLimits(settings, server, logger);
     });
     logReady(settings, logger);
-    notifyReady(translation, logger);
     replicas.start(configureLater);
+    await notifyReady(translation);
   };
   const open = (): Promise<void> =>
     prepare().catch(async (error: unknown) => {

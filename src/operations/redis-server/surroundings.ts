@@ -1,13 +1,14 @@
 /** What surrounds the server: its environment, its supervisor, and a Redis that has not stopped. */
-import { execFile } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
+import { promisify } from 'node:util';
 import type { Logger } from '../../base/logger.ts';
 import { orNull } from '../../base/or-null.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { messageOf } from '../../common/errors.ts';
 import type { Environment } from '../../server/config/fields.ts';
-import { propertiesOf } from '../install/system.ts';
+import { failure, propertiesOf } from '../install/system.ts';
 import { invalid } from './syntax.ts';
 import type { Translation } from './translate.ts';
 
@@ -26,9 +27,20 @@ export function checkEnvironment(environment: Environment, isOpen: boolean): voi
 const isAwaited = ({ isSupervised }: Translation): boolean =>
   isSupervised && (process.env['NOTIFY_SOCKET'] ?? '') !== '';
 
-/** Throws if systemd would wait for a notification, and ignore that of `notifyReady`. */
+export const NOTIFIER = 'systemd-notify';
+const NOTIFIER_MS_MAX = 60_000;
+
+/** Throws if systemd would wait for a notification that `notifyReady` cannot send, or that it would ignore. */
 export function checkSupervisor(translation: Translation): void {
   if (!isAwaited(translation)) return;
+  const { status, error, stderr } = spawnSync(NOTIFIER, ['--version'], {
+    encoding: 'utf8',
+    timeout: NOTIFIER_MS_MAX,
+  });
+  if (status !== 0)
+    throw invalid(
+      `systemd waits for a notification, but ${NOTIFIER} does not run (${error?.message ?? (stderr.trim() || `exit code ${status}`)}): put it on the PATH, or use Type=exec and supervised no`,
+    );
   const unit = /\/([^/\n]+\.service)$/m.exec(
     orNull(() => readFileSync('/proc/self/cgroup', 'utf8')) ?? '',
   )?.[1];
@@ -39,13 +51,23 @@ export function checkSupervisor(translation: Translation): void {
     );
 }
 
-/** Notifies systemd through its own program, because Node.js has no datagram sockets in the Unix domain. */
-export function notifyReady(translation: Translation, logger: Logger): void {
-  if (!isAwaited(translation)) return;
-  execFile('systemd-notify', ['--ready', '--status=Ready to accept connections'], (error) => {
-    if (error !== null)
-      logger.error({}, `cannot notify systemd that the server is ready: ${error.message.trim()}`);
-  });
+/** A restart within the process needs no second notification, and must not fail because of one. */
+let hasNotified = false;
+
+/**
+ * Notifies systemd through its own program, because Node.js has no datagram sockets in the Unix domain. If this rejects, the server
+ * must exit, because the unit can wait without a time limit.
+ */
+export async function notifyReady(translation: Translation): Promise<void> {
+  if (hasNotified || !isAwaited(translation)) return;
+  try {
+    await promisify(execFile)(NOTIFIER, ['--ready', '--status=Ready to accept connections'], {
+      timeout: NOTIFIER_MS_MAX,
+    });
+  } catch (error) {
+    throw failure(`cannot notify systemd that the server is ready: ${messageOf(error).trim()}`);
+  }
+  hasNotified = true;
 }
 
 /** The file exists until the process exits. As in Redis, a failure is only logged, because the sample file names a directory of root. */

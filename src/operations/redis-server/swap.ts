@@ -20,7 +20,7 @@ import {
 } from './redis-unit.ts';
 import { acceptsConnections, checkRunningRedis } from './running-redis.ts';
 import { isGuarded } from './start-guard.ts';
-import { checkEnvironment, isRedisProcess } from './surroundings.ts';
+import { checkEnvironment, isRedisProcess, NOTIFIER } from './surroundings.ts';
 import { translate, type Translation } from './translate.ts';
 import { Volume } from './volume.ts';
 
@@ -51,7 +51,7 @@ export async function swapRedis(
     },
   };
   // A unit that already runs kvraft can name it by a path, whereas the drop-in looks it up.
-  checkProgram(userNamed(properties['User'] || 'root'), unit.variables);
+  checkProgram(userNamed(properties['User'] || 'root'), unit.variables, [NOTIFIER]);
   if (properties['SubState'] === 'running' && !runsRedis) {
     const isCurrent = orNull(() => readFileSync(dropInFile, 'utf8')) === text;
     if (!isCurrent) await runSteps([write], options, reporter);
