@@ -11,7 +11,7 @@ export const RELEASE = 7;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 8;
+export const DRAFT: number = 9;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {

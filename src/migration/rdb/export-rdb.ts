@@ -11,6 +11,7 @@ import { KvraftError } from '../../common/errors.ts';
 import type { Progress, Reporter } from '../../common/reporter.ts';
 import type { Library } from '../../state/redis/libraries.ts';
 import {
+  listpackFormOf,
   RdbEncoder,
   versionNeededBy,
   readerOf,
@@ -57,10 +58,13 @@ export async function exportRdb(
   const run = { ...request, state };
   await withProgress('reading', reporter, (progress) => download(run, progress));
   const { keys, version: needed, libraries, readerVersion } = await survey(run);
-  const options = { ...request.options, readerVersion };
+  // A chosen version suggests another reader than that of the setting.
+  const { rdbVersion = readerVersion, rdbListpacks } = request.options;
+  const implied = Number(rdbVersion) === readerVersion ? listpackFormOf(readerVersion) : undefined;
+  const options = { ...request.options, readerVersion, rdbListpacks: rdbListpacks ?? implied };
   const version = versionToWrite(needed, options);
   const location = await withProgress('exporting', reporter, (progress) =>
-    target.write(chunksOf(run, { keys, version, libraries }, progress)),
+    target.write(chunksOf({ ...run, options }, { keys, version, libraries }, progress)),
   );
   const warning = warningForVersion(version, needed, options, libraries.length);
   if (warning !== null) reporter.warn(warning);

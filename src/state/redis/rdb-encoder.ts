@@ -34,11 +34,18 @@ export interface RdbFormat {
 
 /** The `readerVersion` that the setting `redisRdbVersion` stands for. */
 export const readerOf = (setting: number): number | undefined =>
-  setting < VERSION.streams || isValkey(setting) ? undefined : setting;
+  setting < VERSION.streams ? undefined : setting;
 
-/** The form for a client that cannot choose one. Without a reader, it is that of the version of Redis that the server reports. */
-export const listpackFormFor = (readerVersion = 0): ListpackForm =>
-  readerVersion >= VERSION.compactListpacks ? 'compact' : 'padded';
+/** The form that a reader needs, if it is known. That of Valkey is the one of 9.1. */
+export function listpackFormOf(readerVersion: number | undefined): ListpackForm | undefined {
+  if (readerVersion === undefined) return undefined;
+  if (readerVersion >= VERSION.compactListpacks) return 'compact';
+  return readerVersion <= VERSION.activeTimes ? 'padded' : undefined;
+}
+
+/** The form for a client that cannot choose one. If it is unknown, it is that of the version of Redis that the server reports. */
+export const listpackFormFor = (readerVersion: number | undefined): ListpackForm =>
+  listpackFormOf(readerVersion) ?? 'padded';
 
 /** Converts an expiry time from log time to the wall clock, given both clocks at one moment. */
 export const wallTimeAt = (atMs: number, logTimeMs: number, wallTimeMs: number): number =>
@@ -74,7 +81,12 @@ export function warningForVersion(
   format: RdbFormat,
   libraryCount = 0,
 ): string | null {
-  if (needed >= VERSION.fieldTtls && format.rdbVersion === undefined && isValkey(version))
+  if (
+    needed >= VERSION.fieldTtls &&
+    format.rdbVersion === undefined &&
+    isValkey(version) &&
+    format.readerVersion !== version
+  )
     return 'hash fields have expiry times, so only Valkey 9 and later can load the file; for Redis 7.4 and later, choose RDB version 12';
   const { rdbVersion, readerVersion = version } = format;
   if (rdbVersion === undefined && version > readerVersion)
