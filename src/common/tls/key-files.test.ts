@@ -70,8 +70,13 @@ test('replaced files also apply to the other readers of the same files, unless t
     nowMs += 1_000;
     return [port, outgoing, open()].map((files) => files.current().certificate?.subject).join();
   };
-  assert.throws(() => port.replace({ cert: second.cert }), { code: 'INVALID_CONFIG' });
+  assert.throws(() => port.replace({ cert: second.cert }, directory), { code: 'INVALID_CONFIG' });
   assert.equal(subjects(), 'CN=first,CN=first,CN=first');
-  port.replace({ cert: second.cert, key: second.key });
+  const given = { cert: 'second.pem', key: second.key };
+  port.replace(given, directory);
   assert.equal(subjects(), 'CN=second,CN=second,CN=second');
+  // A restart within the process opens the configured files again.
+  assert.deepEqual(open().replacedFiles, given);
+  const withoutCa = new KeyFiles({ cert: first.cert, key: first.key }, clock, silentLogger);
+  assert.throws(() => withoutCa.replace({ ca: first.ca }, directory), /CA file is not configured/);
 });

@@ -1,4 +1,5 @@
 import { createPrivateKey, type KeyObject, type X509Certificate } from 'node:crypto';
+import { resolve } from 'node:path';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import type { Clock } from '../../base/clock.ts';
 import { messageOf, misconfigured } from '../errors.ts';
@@ -47,7 +48,7 @@ const LAST_PART = 1 / 10;
  * The files that have taken the place of configured ones, by role and configured path. It is shared, because a server opens the same
  * files for its port and for each kind of outgoing connection, and none of them must keep a certificate that is about to expire.
  */
-const replacements = new Map<string, string>();
+const replacements = new Map<string, { readonly path: string; readonly asGiven: string }>();
 
 /**
  * Certificates and keys that can be renewed at run time. The files are reread when a connection is opened.
@@ -74,26 +75,37 @@ export class KeyFiles {
 
   /** The paths in effect. */
   get files(): TlsFiles {
-    const files: { -readonly [Name in keyof TlsFiles]: string } = {};
-    for (const name of names) {
-      const file = this.#configured[name];
-      if (file !== undefined) files[name] = replacements.get(`${name} ${file}`) ?? file;
-    }
-    return files;
+    return { ...this.#configured, ...this.#replaced('path') };
+  }
+
+  /** The paths that have replaced configured ones, as they were given to `replace`. */
+  get replacedFiles(): TlsFiles {
+    return this.#replaced('asGiven');
   }
 
   /**
-   * Reads these files at once, and from now on in the place of the configured ones, in the whole thread. It ignores a role that is not
-   * configured. Throws `INVALID_CONFIG`, and changes nothing, if they are unreadable or invalid.
+   * Reads these files at once, and from now on in the place of the configured ones, in the whole thread. Throws `INVALID_CONFIG`, and
+   * changes nothing, if they are unreadable or invalid, or if one has no configured file to replace.
    */
-  replace(changes: TlsFiles): void {
-    const changed = names.filter(
-      (name) => this.#configured[name] !== undefined && changes[name] !== undefined,
-    );
-    const files = { ...this.files, ...Object.fromEntries(changed.map((name) => [name, changes[name]])) };
+  replace(changes: TlsFiles, directory: string): void {
+    const changed = names.flatMap((name) => {
+      const asGiven = changes[name];
+      if (asGiven === undefined) return [];
+      if (this.#configured[name] === undefined) throw misconfigured(`${ROLES[name]} is not configured`);
+      return { name, asGiven, path: resolve(directory, asGiven) };
+    });
+    const files = { ...this.files, ...Object.fromEntries(changed.map(({ name, path }) => [name, path])) };
     this.#keys = load(files, readAll(files));
-    for (const name of changed)
-      replacements.set(`${name} ${this.#configured[name]}`, changes[name] as string);
+    for (const { name, ...file } of changed) replacements.set(`${name} ${this.#configured[name]}`, file);
+  }
+
+  #replaced(form: 'path' | 'asGiven'): TlsFiles {
+    const files: { -readonly [Name in keyof TlsFiles]: string } = {};
+    for (const name of names) {
+      const file = replacements.get(`${name} ${this.#configured[name]}`);
+      if (file !== undefined) files[name] = file[form];
+    }
+    return files;
   }
 
   /** The wall-clock time at which the local certificate expires, or null if there is none. */

@@ -69,8 +69,13 @@ export class Tls {
   }
 
   /** See `KeyFiles.replace`. */
-  replaceFiles(changes: TlsFiles): void {
-    this.#files.replace(changes);
+  replaceFiles(changes: TlsFiles, directory: string): void {
+    this.#files.replace(changes, directory);
+  }
+
+  /** See `KeyFiles.replacedFiles`. */
+  get replacedFiles(): TlsFiles {
+    return this.#files.replacedFiles;
   }
 
   /** Checks the files for changes and logs the result. Other threads read the same files but do not log. */

@@ -34,23 +34,28 @@ const parametersOf = ({ bind, port, tcp, tls, socket, isProtected, process }: Re
 
 type PortTls = NonNullable<RedisSettings['tls']>;
 
-const pathsOf = <Role extends string>({ directory }: PortTls, files: Partial<Record<Role, string>>) =>
-  Object.fromEntries(
-    Object.entries(files).map(([name, file]) => [name, resolve(directory, file as string)]),
-  ) as Record<Role, string>;
+/** The files in effect, as written. */
+const filesOf = ({ files, keys }: PortTls): Certificates['files'] => ({ ...files, ...keys.replacedFiles });
+
+function pathsOf(tls: PortTls): Certificates['files'] {
+  const { cert, key, ca } = filesOf(tls);
+  const path = (file: string): string => resolve(tls.directory, file);
+  return { cert: path(cert), key: path(key), ca: path(ca) };
+}
 
 /** As in Redis, the reason for a failure is only in the log, because it says something about the files of the machine. */
 const certificatesOf = (tls: PortTls, logger: Logger): Certificates => ({
-  files: tls.files,
+  get files() {
+    return filesOf(tls);
+  },
   replace(changes) {
     try {
-      tls.keys.replaceFiles(pathsOf(tls, changes));
+      tls.keys.replaceFiles(changes, tls.directory);
     } catch (error) {
       if (!(error instanceof KvraftError)) throw error;
       logger.warn({}, `CONFIG SET keeps the previous TLS files: ${error.message}`);
       return false;
     }
-    Object.assign(tls.files, changes);
     logger.info(changes, 'CONFIG SET has loaded the TLS files: new connections use them');
     return true;
   },
@@ -67,7 +72,7 @@ function surveyOf(settings: RedisSettings, access: AccessView): RedisSurvey {
     port,
     tls: tls && {
       port: tls.port,
-      ...pathsOf(tls, tls.files),
+      ...pathsOf(tls),
       ...(!tls.wantsCertificate && { ca: undefined }),
     },
     socket: socket?.path ?? null,

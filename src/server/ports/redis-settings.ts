@@ -25,8 +25,8 @@ export interface RedisSettings {
   readonly tls: {
     readonly port: number;
     readonly keys: Tls;
-    /** As written, so relative to `directory`. CONFIG SET changes them. An empty `ca` means none. */
-    readonly files: Record<keyof TlsFiles, string>;
+    /** As written, so relative to `directory`. `keys` has those that CONFIG SET has replaced. An empty `ca` means none. */
+    readonly files: Required<TlsFiles>;
     readonly directory: string;
     readonly wantsCertificate: boolean;
   } | null;

@@ -223,7 +223,12 @@ const tlsParameters = ({ files }: Certificates): Parameters =>
       TLS_PARAMETERS[role],
       {
         get: () => encodeUtf8(files[role]),
-        set: (value, { tlsFiles }) => void (tlsFiles[role] = decodeUtf8(value)),
+        set(value, { tlsFiles }) {
+          if (files[role] !== '') tlsFiles[role] = decodeUtf8(value);
+          else if (value !== '')
+            return 'the server has started without this file: add it to the configuration, and restart';
+          return undefined;
+        },
       },
     ]),
   );
