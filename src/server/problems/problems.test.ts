@@ -44,6 +44,8 @@ import {
 /** A cluster, the problem that it has, and the codes of the other problems that it must also have. */
 type Case = readonly [Observation, RegExp, ...ProblemCode[]];
 
+const redisPassword = { isRefused: true, reason: 'redis-password', user: 'web' };
+
 const CASES: Record<ProblemCode, readonly Case[]> = {
   'connection-refused': [
     [cluster('refused'), /^critical \[0\] server 0 refused the connection: wrong secret/],
@@ -495,6 +497,13 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   'legacy-client-refused': [
     [cluster(legacy(false, { isRefused: true })), /refused: 10\.0\.0\.5 .*settings set legacyClients 1/],
     [cluster(legacy(true, { isRefused: true })), /legacyAccess/, 'legacy-clients'],
+    [
+      cluster(legacy(true, redisPassword)),
+      /=> give it a token from .*token create web[^,]*; this/,
+      'legacy-clients',
+    ],
+    [cluster(legacy(false, redisPassword)), /token create web.*, or add .*legacyAccess/],
+    [cluster(legacy(false, { ...redisPassword, protocol: 'http' })), /token create web[^,]*; this/],
   ],
   'tls-optional': [
     [primaryBackup([mode('allow')], mode('allow')), /allow on all members => .*set tls\.mode to "prefer"/],

@@ -76,6 +76,42 @@ test('failed logins are reported, unless the server has yet to create its users'
     }
 });
 
+test('a Redis password that is refused outside its scope is reported, and the error asks for a token', () => {
+  const bench = new Bench();
+  const { clock, machine } = bench;
+  bench.change({
+    action: 'set-user',
+    user: 'app',
+    roles: ['app'],
+    password: { ...known('word'), input: 'sha256' },
+  });
+  const scope = { protocols: ['redis'], plaintext: true, addresses: ['127.0.0.1'] };
+  const peer = {
+    address: '10.0.0.5',
+    localAddress: '10.0.0.1',
+    certificate: null,
+    isEncrypted: true,
+  } as const;
+  for (const protocol of ['redis', 'http']) {
+    const gate = gateTo(clock, machine, (_password, _hash, done) => clock.defer(() => done(true)), '', scope);
+    const answers: (KvraftError | null)[] = [];
+    gate.enter(gate.principal(peer, protocol), { user: 'app', password: 'word' }, Infinity, (refusal) =>
+      answers.push(refusal),
+    );
+    while (answers.length === 0) clock.advance(50);
+    assert.match(answers[0]?.message ?? '', /a token from kvraft token create/);
+    assert.deepEqual(
+      gate.legacy.status?.clients.map((client) => [
+        client.protocol,
+        client.reason,
+        client.user,
+        client.isRefused,
+      ]),
+      [[protocol, 'redis-password', 'app', true]],
+    );
+  }
+});
+
 test('an unauthenticated client is denied everything', () => {
   const bench = new Bench();
   const principal = bench.gate.principal();

@@ -212,10 +212,11 @@ export class Gate implements PrincipalHost {
   }
 
   #check(
-    { peer, protocol }: Principal,
+    principal: Principal,
     credentials: Credentials,
     done: (login: Login | null | KvraftError) => void,
   ): void {
+    const { peer, protocol } = principal;
     const { clock, passwordProtocol = protocol } = this.#setup;
     if ('token' in credentials) return clock.defer(() => done(this.#byToken(credentials.token)));
     // Without any users, a fast response cannot reveal which ones exist.
@@ -239,9 +240,11 @@ export class Gate implements PrincipalHost {
     const checked = (matches: boolean | KvraftError): void => {
       if (matches instanceof KvraftError) done(matches);
       else if (!matches || user === undefined || hash === null) done(null);
-      else if (hash.input !== undefined && protocol !== 'redis' && peer.isOwner !== true)
+      else if (hash.input !== undefined && protocol !== 'redis' && peer.isOwner !== true) {
+        this.#recordFailure(principal, credentials);
+        this.legacy.noteRefusedPassword(principal, name);
         done(unauthenticated(REDIS_PASSWORD_ELSEWHERE));
-      else done({ user: name, id: user.id, by: { password: hash } });
+      } else done({ user: name, id: user.id, by: { password: hash } });
     };
     if (hash?.input === 'none') clock.defer(() => checked(protocol === 'redis'));
     else this.#verifier.check({ address: peer.address, user: name, password, hash }, checked);
@@ -267,10 +270,14 @@ export class Gate implements PrincipalHost {
 const lasts = ({ protocol }: Principal, { by }: Login): boolean =>
   protocol === 'redis' && typeof by === 'object' && 'password' in by && by.password.input !== undefined;
 
-const legacyRefusal = ({ user }: Login): KvraftError =>
-  unauthenticated(
-    `this cluster does not admit the user ${user} on this connection: use TLS, and a user with a password or token of its own`,
+function legacyRefusal({ user, by }: Login): KvraftError {
+  const hasRedisPassword = by !== 'certificate' && 'password' in by && by.password.input === 'sha256';
+  return unauthenticated(
+    hasRedisPassword && user !== DEFAULT_USER
+      ? `the Redis password of ${user} is not valid on this connection: use TLS, and a token from kvraft token create ${user}`
+      : `this cluster does not admit the user ${user} on this connection: use TLS, and a user with a password or token of its own`,
   );
+}
 
 /** The error must not reveal whether the user exists. */
 function wrong(credentials: Credentials, whyClosed: string): KvraftError {

@@ -128,6 +128,11 @@ export class LegacyClients {
     if (reason !== null) this.#note(caller, reason, true);
   }
 
+  /** Lists a client that has presented a password from Redis on another protocol. */
+  noteRefusedPassword(caller: Caller, user: string): void {
+    if (this.#setup.legacyScope !== undefined) this.#note(caller, 'redis-password', false, user);
+  }
+
   /** Undefined without a scope. */
   get status(): LegacyStatus | undefined {
     const { machine, clock, legacyScope } = this.#setup;

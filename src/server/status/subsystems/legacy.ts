@@ -1,6 +1,7 @@
 /** The clients of an adopted cluster that have not moved to TLS and to users of their own. */
 import { DEFAULT_USER } from '../../../api/access-change.ts';
 import { ageText } from '../../../base/age-text.ts';
+import { shellWord } from '../../../base/shell-word.ts';
 import type { LegacyClient, LegacyReason, LegacyStatus } from '../../service/access/legacy-clients.ts';
 import { groupBy, perCluster } from '../facts.ts';
 import type { Fields, Problems } from '../subsystem.ts';
@@ -47,15 +48,22 @@ export const problems = {
         ({ isRefused, agoMs }) => isRefused && agoMs < REFUSED_MS,
       );
       const hasEnded = !running.some(({ legacy }) => legacy?.isAdmitted);
-      const remedyFor = ({ reason }: LegacyClient): string =>
-        hasEnded && reason !== 'redis-password'
-          ? `admit such clients again with ${command('settings set legacyClients 1')}`
-          : "add its protocol and the address that it connects to to legacyAccess in the servers' config.json";
+      const widen =
+        "add its protocol and the address that it connects to to legacyAccess in the servers' config.json";
+      const remedyFor = ({ reason, protocol, user = DEFAULT_USER }: LegacyClient): string => {
+        const ownUser = `give it TLS and a user from ${command('app add')}`;
+        if (reason !== 'redis-password')
+          return `${ownUser}, or ${hasEnded ? `admit such clients again with ${command('settings set legacyClients 1')}` : widen}`;
+        if (user === DEFAULT_USER) return ownUser;
+        const token = `give it a token from ${command(`token create ${shellWord(user)}`)}`;
+        // Until the end, a wider scope would also admit clients as the administrator `default`, possibly without a password.
+        return hasEnded && protocol === 'redis' ? `${token}, or ${widen}` : token;
+      };
       return groupBy(refused, (client) => [remedyFor(client)]).flatMap(([remedy, clients]) =>
         describeLegacy(clients).map((client) => ({
           servers: [],
           summary: `a client was refused: ${client}`,
-          nextStep: `give it TLS and a user from ${command('app add')}, or ${remedy}; this message stays for an hour`,
+          nextStep: `${remedy}; this message stays for an hour`,
         })),
       );
     },

@@ -3,7 +3,7 @@ import type { PasswordHasher } from '#dist/common/password-hash.js';
 import { KvStateMachine } from '#dist/state/machine/machine.js';
 import { MemoryStorage } from '#dist/state/values/memory-storage.js';
 import { plainPasswords } from '#dist/verification/sim/access/plain-passwords.js';
-import { Gate } from '#dist/server/service/access/gate.js';
+import { Gate, type GateSetup } from '#dist/server/service/access/gate.js';
 import { TokenUses } from '#dist/server/service/access/token-uses.js';
 
 /** A gate for a server that never lags. By default, the server has no users. */
@@ -12,10 +12,12 @@ export function gateTo(
   machine = emptyMachine(),
   check?: PasswordHasher['check'],
   whyClosed = '',
+  legacyScope?: GateSetup['legacyScope'],
 ): Gate {
   return new Gate({
     machine,
     clock,
+    legacyScope,
     tokenUses: new TokenUses({
       machine,
       clock,
