@@ -19,6 +19,8 @@ x-server: &server
     KVRAFT_CONFIG: /etc/kvraft/config.json
     # The servers authenticate one another with this secret.
     KVRAFT_CLUSTER_SECRET: ${KVRAFT_CLUSTER_SECRET:?see the top of this file}
+    # Clients need no password. Remove this line, and create users, before you publish a port without 127.0.0.1.
+    KVRAFT_PROTECTED_MODE: 'false'
     # The addresses that Sentinel clients get. For clients in the Docker network, set the variable to kvraft-{id}.
     KVRAFT_REDIS_ANNOUNCE: ${KVRAFT_REDIS_ANNOUNCE:-0=127.0.0.1:6379,1=127.0.0.1:6380,2=127.0.0.1:6381}
 

@@ -68,6 +68,9 @@ spec:
           env:
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: KVRAFT_SERVERS, value: 'kvraft.$(POD_NAMESPACE).svc:8000' }
+            # Without users, the cluster secret is the credential that protected mode accepts.
+            - name: KVRAFT_CLUSTER_SECRET
+              valueFrom: { secretKeyRef: { name: 'kvraft', key: cluster-secret } }
           resources:
             limits:
               memory: 512Mi

@@ -46,6 +46,11 @@ is_bitnami_sentinel() {
     printenv | grep -Eq '^(REDIS|VALKEY)_((MASTER|PRIMARY)_(HOST|SET)|SENTINEL_(QUORUM|DOWN_AFTER_MILLISECONDS|FAILOVER_TIMEOUT))=.'
 }
 
+# This is how the user of Bitnami's images asks for a server that other machines can use without a password.
+case ${ALLOW_EMPTY_PASSWORD-} in
+  [yYtT1]*) export KVRAFT_PROTECTED_MODE="${KVRAFT_PROTECTED_MODE:-false}" ;;
+esac
+
 # Opstree's own images turn the operator's variables into a configuration, including the password for replication and TLS.
 case $#:${SETUP_MODE-} in
   0:replication | 0:sentinel | 0:cluster)

@@ -3,11 +3,21 @@ import { trimWord } from '../common/input/words.ts';
 import type { Credentials } from '../api/rpc/rpc-requests.ts';
 import { checkNames } from './input.ts';
 import type { ConnectOptions } from './options.ts';
+import { SECRET_TOKEN_PREFIX } from '../common/token.ts';
 
 export type { Credentials } from '../api/rpc/rpc-requests.ts';
 
 /** Calls back with the credentials, or with the reason why they are unavailable. Called for every login. */
-export type CredentialsProvider = (done: (credentials: Credentials | KvraftError) => void) => void;
+export interface CredentialsProvider {
+  (done: (credentials: Credentials | KvraftError) => void): void;
+  /** Set for the token of the cluster secret, which is no user's. It is sent only to a server whose protected mode asks for it. */
+  readonly isOfSecret?: boolean;
+}
+
+export const providerOf = (credentials: Credentials): CredentialsProvider =>
+  Object.assign((done: (credentials: Credentials) => void) => done(credentials), {
+    isOfSecret: 'token' in credentials && credentials.token.startsWith(SECRET_TOKEN_PREFIX),
+  });
 
 const forms = [new Set(['user', 'password']), new Set(['token'])];
 
@@ -24,11 +34,7 @@ export function credentialsOf({
     ...(token !== undefined && { token }),
   };
   const isNamed = Object.keys(given).length > 0;
-  if (credentials === undefined) {
-    if (!isNamed) return null;
-    const checked = checkedCredentials(given);
-    return (done) => done(checked);
-  }
+  if (credentials === undefined) return isNamed ? providerOf(checkedCredentials(given)) : null;
   if (isNamed) throw invalid('credentials cannot be combined with user, password or token');
   if (typeof credentials !== 'function')
     throw invalid(

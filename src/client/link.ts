@@ -9,6 +9,7 @@ import {
   allClientFeatures,
   decodeAnswer,
   encodeHello,
+  SHUT_OUT,
   feature,
   RPC_PREAMBLE,
   RPC_VERSION,
@@ -285,6 +286,7 @@ export class Link {
   #loginTo({ features }: RpcWelcome): Login | null {
     const { credentials } = this.#options;
     if (credentials === null || (features & feature.login) === 0) return null;
+    if (credentials.isOfSecret === true && (features & SHUT_OUT) === 0) return null;
     return new Login(credentials, {
       ask: (request, pending) => this.#ask(request, pending),
       close: (error) => this.close(error),

@@ -42,3 +42,6 @@ export function isSecretOf(secret: string, hash: string): boolean {
 }
 
 const digest = (secret: string): Buffer => createHash('sha256').update(secret).digest();
+
+/** The start of the token that is derived from the cluster secret. No user's token has this id. */
+export const SECRET_TOKEN_PREFIX = 'kvraft_cluster_';

@@ -77,9 +77,10 @@ tls:
   clientSecretName: ''
 
 auth:
-  # Whether to create the user admin, and the roles and users below.
+  # Whether to create the user admin, and the roles and users below. Without users, the servers refuse applications
+  # in other pods, unless config.protectedMode is false.
   enabled: false
-  # Whether clients must log in. Set it to false until all clients of a running cluster have credentials.
+  # Whether clients must log in. With config.protectedMode false, set it to false until all clients have credentials.
   required: true
   # A Secret with the password of each user, under the user's name.
   secretName: ''
@@ -183,6 +184,7 @@ backup:
     limits: { memory: 512Mi }
 
 # Requires the Prometheus Operator. With auth, the Secret needs a password for the user prometheus.
+# Without auth, Prometheus has no login, so this sets config.publicMetrics.
 serviceMonitor:
   enabled: false
   interval: 30s

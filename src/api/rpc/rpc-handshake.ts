@@ -43,6 +43,9 @@ export const feature = {
   replacingRestores: 2_048,
 } as const;
 
+/** A bit among the features of a welcome: protected mode refuses this connection unless it logs in. */
+export const SHUT_OUT = 4_096;
+
 /** Bits in a hello that announce the reply formats, added after the first release, that the client can decode. */
 export const clientFeature = {
   /** Notifications of changes to the server list. */

@@ -4,9 +4,8 @@ import { parseAddress } from '../../client/address.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
 import { ClientPorts } from '../../operations/admin/client-ports.ts';
 import { addClusterOptions, durationOption } from '../program/options.ts';
-import { environmentFor } from './contexts.ts';
-import { findCredentials } from './credentials.ts';
 import { findCluster, rememberMembers, type ServerOptions } from './servers.ts';
+import { findLogin } from './login.ts';
 
 export interface AdminOptions extends ServerOptions {
   readonly timeout?: number;
@@ -27,7 +26,7 @@ export async function clientPortsOf(options: AdminOptions): Promise<ClientPorts>
   return new ClientPorts({
     addresses: servers.map(parseAddress),
     tls: await openTls(tls),
-    credentials: await findCredentials(servers, environmentFor(options, process.env)),
+    credentials: await findLogin(servers, options),
     timeoutMs: options.timeout,
     onMembers: (members) => rememberMembers(options, process.env, members),
   });

@@ -11,10 +11,10 @@ import { explainRefusal, isOfClosedServer } from '../../operations/admin/refusal
 import { retry } from '../../base/retry.ts';
 import { endBy, onSignals, STOP_SIGNALS } from '../terminal/signals.ts';
 import { printable } from '../terminal/terminal.ts';
-import { findCredentials, logIn } from './credentials.ts';
-import { environmentFor } from './contexts.ts';
+import { logIn } from './credentials.ts';
 import { findCluster, rememberMembers, type ServerOptions } from './servers.ts';
 import type { ClientAction, ClientSession, RunOptions } from './session.ts';
+import { findLogin } from './login.ts';
 
 interface ConnectionOptions extends ServerOptions {
   readonly timeout: number;
@@ -51,7 +51,7 @@ export async function connectTo(
 ): Promise<Client> {
   const { timeout, ...named } = command.opts<ConnectionOptions>();
   const location = findCluster(named, process.env);
-  const credentials = await findCredentials(location.servers, environmentFor(named, process.env));
+  const credentials = await findLogin(location.servers, named);
   return connectAndRemember(named, {
     ...location,
     ...credentials,
@@ -74,7 +74,7 @@ export async function connectBy(
   const location = findCluster(options, process.env);
   const given = {
     ...location,
-    ...(isAnonymous ? null : await findCredentials(location.servers, environmentFor(options, process.env))),
+    ...(isAnonymous ? null : await findLogin(location.servers, options)),
     ...(only !== undefined && { servers: only, learnServers: false }),
     ...(options.clientName !== undefined && { name: options.clientName }),
     timeout,

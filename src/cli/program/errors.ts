@@ -37,7 +37,12 @@ export function reportError(error: unknown, asJson: boolean): number {
   // Any other error is a bug in kvraft, so print its stack trace.
   else if (!(error instanceof KvraftError || isSystemError(error))) console.error(error);
   else console.error(coloured(process.stderr, 'red', `kvraft: ${messageOf(error)}`));
-  if (!asJson && error instanceof KvraftError && error.code === 'UNAUTHENTICATED')
+  if (
+    !asJson &&
+    error instanceof KvraftError &&
+    error.code === 'UNAUTHENTICATED' &&
+    !error.message.includes('protected mode')
+  )
     console.error(
       '(set KVRAFT_USER and KVRAFT_PASSWORD, or KVRAFT_TOKEN, or add credentials to ~/.kvraft_credentials)',
     );

@@ -2,7 +2,6 @@ import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { REDIS_VERSION } from '../../api/redis/request.ts';
 import { programVersion } from '../../common/program-version.ts';
-import { imageLayout } from '../../operations/config/layout.ts';
 import type { Translation } from '../../operations/redis-server/translate.ts';
 import { ALONE } from '../../server/config/plain-config.ts';
 import { keepHeapSmall } from '../memory/heap-limits.ts';
@@ -50,7 +49,7 @@ async function run(args: readonly string[], command: Command): Promise<void> {
   const { asksForDaemon } = await import('../../operations/redis-server/syntax.ts');
   const start = async (): Promise<void> => {
     const { translate } = await import('../../operations/redis-server/translate.ts');
-    const translation = translate(args, process.cwd(), imageLayout(process.env) !== null);
+    const translation = translate(args, process.cwd(), process.env);
     await (translation.writesBack ? runWriteBack : serveRedis)(translation);
   };
   await (asksForDaemon(args) ? asDaemon(start) : start());
@@ -68,7 +67,7 @@ async function serveSentinel(args: readonly string[]): Promise<void> {
   ignoreSignals(IGNORED_SIGNALS);
   const { readSentinelConfig } = await import('../../operations/redis-sentinel/config.ts');
   const { startSentinel } = await import('../../operations/redis-sentinel/serve-sentinel.ts');
-  const config = readSentinelConfig(args, process.cwd());
+  const config = readSentinelConfig(args, process.cwd(), process.env);
   const { logLevel, logFile } = logOptionsOf(config.process);
   const start = async (): Promise<void> => {
     const logger = await createLogger({ level: logLevel, file: logFile });

@@ -110,5 +110,8 @@ function nextSteps(file: string, { servers }: ClusterConfig): string {
     `${named}. Copy this file and ${secret} to each machine, and run:`,
     ...starts,
     ...(servers.length > 1 ? ['The cluster starts once all of them are running.'] : []),
+    'Commands with both files can use it at once. Other clients must be on localhost until you create users:',
+    `  echo "$PASSWORD" | kvraft user add admin --role admin${config}`,
+    `  KVRAFT_USER=admin KVRAFT_PASSWORD="$PASSWORD" kvraft auth on${config}`,
   ].join('\n');
 }

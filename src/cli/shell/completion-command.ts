@@ -1,6 +1,5 @@
 import { Argument, Option, type Command } from 'commander';
-import { environmentFor } from '../connection/contexts.ts';
-import { findCredentials, logIn } from '../connection/credentials.ts';
+import { logIn } from '../connection/credentials.ts';
 import { itemsOf, SEPARATORS } from '../keys/folders.ts';
 import { KeyNaming, parseDatabase } from '../keys/key-naming.ts';
 import { oneShotSession } from '../connection/one-shot-session.ts';
@@ -8,6 +7,7 @@ import { findCluster } from '../connection/servers.ts';
 import { shellWords } from './shell-words.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
+import { findLogin } from '../connection/login.ts';
 
 /** The timeout for looking up keys. It is short because the user is waiting at the prompt. */
 const KEYS_MS_MAX = 500;
@@ -47,7 +47,7 @@ const findKeys: FindKeys = async (prefix, options) => {
   try {
     const naming = new KeyNaming(options['db'] === undefined ? undefined : parseDatabase(options['db']));
     const location = findCluster(options, process.env);
-    const credentials = await findCredentials(location.servers, environmentFor(options, process.env));
+    const credentials = await findLogin(location.servers, options);
     const client = await logIn({ ...location, ...credentials, signal });
     for await (const { name } of itemsOf(client, naming.stored(prefix), { signal }, SEPARATORS.store)) {
       const text = Buffer.from(naming.nameOf(name)).toString();

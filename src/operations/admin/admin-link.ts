@@ -5,7 +5,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import { outgoingTls } from '../../common/tls/tls-mode.ts';
 import { addressText, type ServerAddress } from '../../client/address.ts';
-import type { Credentials } from '../../client/credentials.ts';
+import { providerOf, type Credentials } from '../../client/credentials.ts';
 import { Link } from '../../client/link.ts';
 import { tcpDial } from '../../client/tcp-dial.ts';
 import { timings } from '../../client/timings.ts';
@@ -63,7 +63,7 @@ export class AdminLink {
       ),
       clock: nodeClock,
       clusterId: '',
-      credentials: credentials && ((done) => done(credentials)),
+      credentials: credentials && providerOf(credentials),
       loginLeaderlessTicksMax: timings.adminLoginLeaderlessTicksMax,
       handler: {
         welcomed: (_, welcome) => opened(welcome),

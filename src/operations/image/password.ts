@@ -6,25 +6,20 @@ import { ADMIN } from '../../state/access/access.ts';
 import { declaredAccess, requireUsers } from '../serve/declared-users.ts';
 import { withOwnerAccess } from '../serve/owner-client.ts';
 import { imageLogin } from '../config/layout.ts';
-
-const OPEN_TO_ALL =
-  'NO PASSWORD IS SET: any client that can reach this container or its published ports can read, change and delete all data. ' +
-  'Set KVRAFT_PASSWORD or KVRAFT_PASSWORD_FILE';
+import { protectedModeText } from '../../server/service/access/protected-mode.ts';
 
 const UNUSED_PASSWORD =
   'AUTHENTICATION IS OFF: KVRAFT_PASSWORD and KVRAFT_PASSWORD_FILE protect only a server without a configuration. ' +
   'To create users, see docs/security.md#users';
 
-const warningIfOpen = (warning: string): UserSource => ({
+/** For a server with a configuration, whose container has a password that the user may expect to apply. */
+export const unusedPassword: UserSource = {
   purpose: 'check whether authentication is enabled',
   async apply(server, logger) {
-    if (!(await withOwnerAccess(server, (access) => access.list())).isOn) logger.warn({}, warning);
+    if (!(await withOwnerAccess(server, (access) => access.list())).isOn) logger.warn({}, UNUSED_PASSWORD);
     return true;
   },
-});
-
-/** For a server with a configuration, whose container has a password that the user may expect to protect it. */
-export const unusedPassword = warningIfOpen(UNUSED_PASSWORD);
+};
 
 /** Makes the user an administrator with the password, and refuses clients until that is required. Throws `INVALID_CONFIG`. */
 export function imagePassword(environment: Environment): UserSource {
@@ -34,7 +29,7 @@ export function imagePassword(environment: Environment): UserSource {
   const login = imageLogin(environment);
   if (login === null && named !== undefined)
     throw misconfigured('KVRAFT_USER is set without a password: set KVRAFT_PASSWORD or KVRAFT_PASSWORD_FILE');
-  if (login === null) return warningIfOpen(OPEN_TO_ALL);
+  if (login === null) return { refusal: protectedModeText('Restart it with KVRAFT_PASSWORD=<password>') };
   const declared = declaredAccess.read(
     { roles: [], users: [{ name: login.user, roles: [ADMIN] }] },
     'KVRAFT_USER',

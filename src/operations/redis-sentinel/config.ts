@@ -11,6 +11,7 @@ import { defaultSettings } from '../redis-server/settings.ts';
 import { readDirectives, refusal, type Directive } from '../redis-server/syntax.ts';
 import { applyDirectives, rowOf, type Translation } from '../redis-server/translate.ts';
 import { integer, isYes, refuse } from '../redis-server/values.ts';
+import type { Environment } from '../../server/config/fields.ts';
 
 const SENTINEL_PORT = 26_379;
 const CONNECTIONS_MAX = 10_000;
@@ -206,7 +207,11 @@ function applyOwn(config: SentinelConfig, directive: Directive): void {
 }
 
 /** Throws `INVALID_CONFIG` with the place and the reason. */
-export function readSentinelConfig(args: readonly string[], workingDirectory: string): SentinelConfig {
+export function readSentinelConfig(
+  args: readonly string[],
+  workingDirectory: string,
+  environment: Environment = {},
+): SentinelConfig {
   const { directives, directory, input } = readDirectives(args, workingDirectory);
   const own: Directive[] = [];
   const shared: Directive[] = [];
@@ -220,8 +225,8 @@ export function readSentinelConfig(args: readonly string[], workingDirectory: st
       throw refusal(directive, 'expected a value, but found a flag');
     else ignored.add(name);
   }
-  const defaults = { port: SENTINEL_PORT, isProtected: false, connectionsMax: CONNECTIONS_MAX };
-  const process = applyDirectives(shared, directory, { ...defaultSettings(false), ...defaults });
+  const defaults = { port: SENTINEL_PORT, connectionsMax: CONNECTIONS_MAX };
+  const process = applyDirectives(shared, directory, { ...defaultSettings(environment), ...defaults });
   const config: SentinelConfig = {
     process,
     users: usersOf(process, readDeclarations(process, directory).lines),

@@ -8,6 +8,7 @@ import { withoutMapping } from '../../base/loopback.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { sha256Of } from '../../common/password-hash.ts';
 import {
+  HELLO_WITHOUT_LOGIN,
   loginHandlers,
   NO_PASSWORD,
   sessionHandlers,
@@ -101,7 +102,7 @@ export const connectionCommands: Commands = {
   ...sessionHandlers,
   ...loginHandlers<Client, Reply>({
     logIn,
-    admitsHello: ({ user }) => user !== null,
+    refuseHello: ({ user }) => (user === null ? HELLO_WITHOUT_LOGIN : null),
     identify: ({ id }) => [REDIS_VERSION, id, ['mode', 'sentinel']],
   }),
   subscribe: subscribe(CHANNEL, 'subscribe'),

@@ -5,7 +5,7 @@ import { createServer, type ListenOptions, type Server, type Socket } from 'node
 import { resolve } from 'node:path';
 import { DEFAULT_USER } from '../../api/access-change.ts';
 import type { Logger } from '../../base/logger.ts';
-import { isLoopback, withoutMapping } from '../../base/loopback.ts';
+import { isLocalAddress } from '../../base/loopback.ts';
 import { nodeClock, timerDelay } from '../../base/node-clock.ts';
 import { poll } from '../../base/retry.ts';
 import { messageOf } from '../../common/errors.ts';
@@ -40,7 +40,8 @@ function acceptor(sentinel: Sentinel<Client>): (socket: Socket) => void {
   return (socket) => {
     socket.on('error', () => socket.destroy());
     const refuse = (reply: string | Buffer): void => void socket.resume().end(reply, () => socket.destroy());
-    const isRemote = !isLoopback(withoutMapping(socket.remoteAddress ?? 'localhost'));
+    // A Unix socket has no local address.
+    const isRemote = socket.localAddress !== undefined && !isLocalAddress(socket.remoteAddress);
     if (isProtected && isRemote && isOpen(config)) return refuse(PROTECTED);
     if (clients.size >= connectionsMax) return refuse('-ERR max number of clients reached\r\n');
     const client = new Client(sentinel, socket, !isOpen(config), execute);

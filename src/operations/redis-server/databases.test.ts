@@ -42,7 +42,7 @@ test('the server has as many databases as the directive says, or warns why not',
   await client.put('redis/20/x', 'plain');
   assert.match(await applied(client, 32), /^16 .* keys of other protocols/);
   await client.delete('redis/20/x');
-  assert.equal(await applied(client, translate(['--databases', '1025'], tmpdir(), false).databases), '1025');
+  assert.equal(await applied(client, translate(['--databases', '1025'], tmpdir()).databases), '1025');
   await requireDatabase(client, 1_024, {});
   await redis.expect(
     ['SET orders 7', '+OK'],
@@ -67,10 +67,7 @@ test('the server has as many databases as the directive says, or warns why not',
     ['EXEC', '*1 -ERR DB index is out of range'],
     ['GET orders', '$1 7'],
   );
-  assert.match(
-    await applied(client, translate(['--databases', 'x'], tmpdir(), false).databases),
-    /^4 ignoring/,
-  );
+  assert.match(await applied(client, translate(['--databases', 'x'], tmpdir()).databases), /^4 ignoring/);
   assert.match(await applied(client, 65_536), /^10000 .* the limit/);
 });
 

@@ -115,7 +115,7 @@ const network: readonly Row[] = [
   }),
   translated(
     'protected-mode',
-    'without a password, only local clients are accepted; the default is `yes`, and `no` in the image',
+    'without a password, only local clients are accepted; the default is `yes`, also in the image, unless `KVRAFT_PROTECTED_MODE` is `false`',
     (settings, value) => (settings.isProtected = isYes(value)),
   ),
   translated('unixsocket', 'a Unix socket', ({ socket }, value) => (socket.path = decodeUtf8(value))),

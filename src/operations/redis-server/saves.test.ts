@@ -30,7 +30,7 @@ async function stageAt(t: TestContext, release: number, flags: readonly string[]
   for (const name of ['config.json', SECRET_FILE])
     writeFileSync(join(directory, 'kvraft', 'single-server', name), '');
   writeFileSync(join(directory, 'dump.rdb'), 'original');
-  const [volume, translation] = [new Volume(directory), translate(flags, directory, false)];
+  const [volume, translation] = [new Volume(directory), translate(flags, directory)];
   volume.recordSync({
     files: await fingerprintsOf(directory, translation.files),
     version: 0,
@@ -90,7 +90,7 @@ async function stageAt(t: TestContext, release: number, flags: readonly string[]
       ),
     shell: (script: string) => void execFileSync('sh', ['-ec', script], { cwd: directory }),
     start: (...more: string[]) =>
-      planLoad(new Volume(directory), translate([...flags, ...more], directory, false), logger),
+      planLoad(new Volume(directory), translate([...flags, ...more], directory), logger),
   };
 }
 

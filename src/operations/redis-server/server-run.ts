@@ -73,18 +73,11 @@ const isLocal = ({ bind, port, tls }: PortSettings): boolean =>
 
 function logReady(settings: RedisSettings, logger: Logger): void {
   const { bind, port, tls, socket, acl, isProtected } = settings;
-  if (acl.wasDefaultOpen && !isLocal(settings)) {
-    if (isProtected)
-      logger.warn(
-        {},
-        'protected mode refuses clients on other addresses: set requirepass, or protected-mode no',
-      );
-    else if (port !== 0 || tls?.wantsCertificate !== true)
-      logger.warn(
-        {},
-        'NO PASSWORD IS SET: any client that can reach the Redis port can use it. Set requirepass',
-      );
-  }
+  if (isProtected && acl.wasDefaultOpen && !isLocal(settings))
+    logger.warn(
+      {},
+      'protected mode refuses clients on other addresses: set requirepass, or protected-mode no',
+    );
   // Tools such as Testcontainers wait for these words.
   logger.info({ bind, port, tlsPort: tls?.port, unixsocket: socket?.path }, 'Ready to accept connections');
 }

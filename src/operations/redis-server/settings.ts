@@ -4,6 +4,8 @@ import type { ListpackForm } from '../../api/redis/rdb/packed.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { SaveAtStop, SaveRule } from '../../server/protocols/redis/snapshots.ts';
 import type { Directive } from './syntax.ts';
+import type { Environment } from '../../server/config/fields.ts';
+import { protectedModeOf } from '../../server/config/protected-mode.ts';
 
 /** Where Redis keeps its data in its directory. */
 export interface FileNames {
@@ -89,11 +91,11 @@ export const DEFAULT_SAVE_RULES: readonly SaveRule[] = [
   { seconds: 60, changes: 10_000 },
 ];
 
-/** The defaults of Redis. Its images turn protected mode off, because all their clients are on other addresses. */
-export const defaultSettings = (isInImage: boolean): Settings => ({
+/** The defaults of Redis. Unlike Redis's images and its Sentinel, kvraft turns protected mode off only on request. */
+export const defaultSettings = (environment: Environment): Settings => ({
   bind: ['*', '-::*'],
   port: 6_379,
-  isProtected: !isInImage,
+  isProtected: protectedModeOf(environment) ?? true,
   tcp: {},
   socket: { path: '', mode: 0 },
   tls: { port: 0, cert: '', key: '', ca: '', wantsCertificate: true },

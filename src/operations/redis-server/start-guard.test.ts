@@ -32,7 +32,7 @@ async function loaded(
     writeFileSync(join(directory, 'kvraft', 'single-server', name), '');
   const [volume, { files: names }] = [
     new Volume(directory),
-    translate(['--appendonly', appendOnly], directory, false),
+    translate(['--appendonly', appendOnly], directory),
   ];
   volume.recordSync({ files: await fingerprintsOf(directory, names), names, rdbVersion });
   return { directory, volume, names };

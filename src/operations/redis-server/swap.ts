@@ -90,7 +90,7 @@ export async function swapRedis(
 function accepted(unit: RedisUnit, words: readonly string[]) {
   const directory = /\/.*/.exec(unit.properties['WorkingDirectory'] ?? '')?.[0] ?? '/';
   try {
-    const translation = translate(argumentsIn(unit, words), directory, false);
+    const translation = translate(argumentsIn(unit, words), directory, unit.variables);
     const volume = new Volume(translation.directory);
     const users = new ConfiguredUsers(translation, volume);
     checkEnvironment(unit.variables, users.wasDefaultOpen);

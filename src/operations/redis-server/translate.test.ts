@@ -32,7 +32,7 @@ function write(name: string, text: string): string {
   return name;
 }
 
-const ofArgs = (...args: string[]): Translation => translate(args, directory, false);
+const ofArgs = (...args: string[]): Translation => translate(args, directory);
 const ofFile = (text: string, ...flags: string[]): Translation => ofArgs(write('redis.conf', text), ...flags);
 
 const warningsOf = (text: string, ...flags: string[]): string =>
@@ -127,10 +127,15 @@ test('include reads matching files in order, relative to the current dir', () =>
   assert.throws(() => ofFile('include redis.conf'), /include each other/);
 });
 
-test('protected mode is off by default only in the image', () => {
-  assert.equal(ofArgs().isProtected, true);
-  assert.equal(translate([], directory, true).isProtected, false);
-  assert.equal(translate(['--protected-mode', 'yes'], directory, true).isProtected, true);
+test('protected mode is on unless the directive, or else the variable, turns it off', () => {
+  const off = { KVRAFT_PROTECTED_MODE: 'false' };
+  assert.equal(
+    translate([], directory, { KVRAFT_IMAGE_CONFIG: '/etc/kvraft/config.json' }).isProtected,
+    true,
+  );
+  assert.equal(ofArgs('--protected-mode', 'no').isProtected, false);
+  assert.equal(translate([], directory, off).isProtected, false);
+  assert.equal(translate(['--protected-mode', 'yes'], directory, off).isProtected, true);
 });
 
 test('replicaof has one or two arguments, and an address of the server itself makes it a primary', () => {

@@ -9,6 +9,7 @@ import { ARITIES, namesOf, ROWS, type Row } from './directives.ts';
 import { endpointsAt } from './replicas/own-address.ts';
 import { defaultSettings, type Settings } from './settings.ts';
 import { COMMAND_LINE, invalid, readDirectives, refusal, type Directive } from './syntax.ts';
+import type { Environment } from '../../server/config/fields.ts';
 
 export interface Translation extends Readonly<Settings> {
   /** Redis's `dir`, as an absolute path. */
@@ -39,10 +40,10 @@ function checkValues(directive: Directive, { action }: Row): void {
 export function translate(
   args: readonly string[],
   workingDirectory: string,
-  isInImage: boolean,
+  environment: Environment = {},
 ): Translation {
   const { directives, directory } = readDirectives(args, workingDirectory);
-  return applyDirectives(directives, directory, defaultSettings(isInImage));
+  return applyDirectives(directives, directory, defaultSettings(environment));
 }
 
 /** Like `translate`, for directives that have been read. It changes `settings`. */

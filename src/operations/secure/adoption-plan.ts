@@ -157,7 +157,9 @@ function legacyAccessOf(
   hostAddresses: readonly string[],
 ): LegacyAccessInput {
   const [{ redis, tls }] = existing as [ServerSurvey];
-  const binds = existing.map(({ bind }) => bind ?? '*');
+  const binds = existing.map(({ bind, hasOnlyLocalClients }) =>
+    hasOnlyLocalClients ? 'localhost' : (bind ?? '*'),
+  );
   const addresses = [...new Set(legacyAddress ?? (redis === null ? binds : (redis.addresses ?? ['*'])))];
   const protocols = existing
     .flatMap((server) => (redis === null ? serverAt(server.id, server).listeners : []))

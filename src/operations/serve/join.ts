@@ -24,6 +24,7 @@ import { attemptAt, explainRefusal, SERVER_TLS } from '../admin/refusals.ts';
 import { ClientPorts } from '../admin/client-ports.ts';
 import { askPeerWith, isUnwelcome } from '../admin/peer-port.ts';
 import type { Source } from './launch.ts';
+import { secretLogin } from '../../replication/net/cluster-secret.ts';
 
 const ASK_MS_MAX = 3_000;
 /** How long to keep retrying, since the cluster may be electing a leader. */
@@ -175,7 +176,7 @@ async function ask(
     // The target is a LogPort, so retrying it as a client port would not help.
     if (isUnwelcome(error)) throw error;
     // Users usually know a server by its ClientPort. Look up its LogPort there.
-    const credentials = await findLogin(target);
+    const credentials = (await findLogin(target)) ?? secretLogin(keys.secret);
     const { status, members } = await new ClientPorts({ addresses: [target], tls: keys.tls, credentials })
       .describe(target)
       .catch((cause: unknown) => {

@@ -1,5 +1,6 @@
 import { createHmac, createSecretKey, hash, randomBytes, timingSafeEqual, type KeyObject } from 'node:crypto';
 import type { FrameSeal } from '../../common/frame.ts';
+import { SECRET_TOKEN_PREFIX } from '../../common/token.ts';
 
 /*
  * Mutual authentication of cluster members with a shared secret, which is never sent. Both ends generate a
@@ -33,13 +34,31 @@ export function secretKey(text: string): SecretKey {
 }
 
 /**
- * Derives a key. `caller` and `called` have the same length and nothing follows `name`, so different purposes
+ * Derives a key. `caller` and `called` have the same length and nothing follows the others, so different purposes
  * never hash the same bytes.
  */
-const derive = (key: KeyObject, purpose: 'caller' | 'called' | 'name', ...said: readonly Buffer[]): Buffer =>
+const derive = (
+  key: KeyObject,
+  purpose: 'caller' | 'called' | 'name' | 'token',
+  ...said: readonly Buffer[]
+): Buffer =>
   said
     .reduce((hmac, part) => hmac.update(part), createHmac('sha256', key).update(`kvraft ${purpose}`))
     .digest();
+
+/** The token with which a command passes the protected mode of a client port. It does not reveal the secret, and opens no peer port. */
+const tokenOf = ({ key }: SecretKey): string =>
+  SECRET_TOKEN_PREFIX + derive(key, 'token').toString('base64url');
+
+export function secretLogin(secret: ClusterSecret | null): { readonly token: string } | null {
+  const [key] = secret?.current() ?? [];
+  return key === undefined ? null : { token: tokenOf(key) };
+}
+
+export function isTokenOf(secret: ClusterSecret, token: string): boolean {
+  const digest = (text: string): Buffer => hash('sha256', text, 'buffer');
+  return secret.current().some((key) => timingSafeEqual(digest(tokenOf(key)), digest(token)));
+}
 
 /** The keys that a caller offers to authenticate with, and a nonce that makes the handshake unique. */
 export interface SecretOffer {

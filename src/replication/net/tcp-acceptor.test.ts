@@ -22,6 +22,7 @@ function greet(error: Error): unknown[] {
     onAdmin: null,
     onException: (exception) => caught.push(exception),
     secret: null,
+    protectedMode: true,
     onBlocked: () => undefined,
     onPeer: () => assert.fail('the peer is not admitted'),
   });

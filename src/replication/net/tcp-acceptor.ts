@@ -30,6 +30,7 @@ import type { TcpContext } from './tcp-context.ts';
 import { FramedSocket } from './tcp-framed-socket.ts';
 import { AdminConversation, PeerConversation, type OnAdmin } from './tcp-incoming.ts';
 import { StandbyConversation } from './tcp-standby.ts';
+import { isLocalAddress } from '../../base/loopback.ts';
 
 export interface AcceptorOptions {
   readonly context: TcpContext;
@@ -37,6 +38,8 @@ export interface AcceptorOptions {
   readonly onAdmin: OnAdmin | null;
   readonly onException: OnException;
   readonly secret: ClusterSecret | null;
+  /** See `TcpTransportOptions`. */
+  readonly protectedMode: boolean;
   /** Called when a server has completed the handshake, which shows that it is up. */
   readonly onPeer: (serverId: number) => void;
   /** Called when a server shows that it is working, although its event loop is blocked. */
@@ -46,6 +49,8 @@ export interface AcceptorOptions {
 interface IncomingConnection {
   readonly socket: FramedSocket;
   readonly remote: string;
+  /** Set if the caller is on another machine, and has presented no certificate. */
+  readonly isUnknown: boolean;
   /** Guards the handshake and administrative requests. Messages from a peer go to the replica, and are not guarded. */
   readonly guard: Guard;
   onFrame: (payload: Buffer) => void;
@@ -70,6 +75,10 @@ const notMember = "the certificate's subjectAltName matches no configured server
 
 const noSecret = 'the cluster secret is required: use the same clusterSecretFile as the other servers';
 const otherSecret = 'the cluster secrets differ: compare the clusterSecretFile on both sides';
+
+const onlyLocal =
+  'this server is running in protected mode and has no cluster secret, so it accepts only servers and commands on localhost: ' +
+  'give all servers the same clusterSecretFile, or on a trusted network, restart them with KVRAFT_PROTECTED_MODE=false';
 
 const unexpectedTls =
   'the peer uses TLS, but this server does not: configure "tls" on both ends, or change tls.mode one step at a time';
@@ -119,6 +128,7 @@ export class Acceptor {
         onClose: (error) => this.#onClose(incoming, error),
       }),
       remote: socket.remoteAddress ?? 'nowhere',
+      isUnknown: !('encrypted' in accepted) && !isLocalAddress(socket.remoteAddress),
       guard: new Guard(
         (error) => this.#onException(incoming, error),
         () => incoming.socket.destroy(null),
@@ -235,9 +245,10 @@ export class Acceptor {
 
   /** Admits or rejects a connection. Authentication comes first: nothing in the hello is trusted before it. */
   #judge(incoming: IncomingConnection, hello: PeerHello | AdminHello): void {
-    const { context, secret } = this.#options;
-    const isStranger = secret?.isRequired === true && !incoming.socket.isSealed;
-    const fault = hello.offer.keys.length === 0 ? noSecret : otherSecret;
+    const { context, secret, protectedMode } = this.#options;
+    const isStranger =
+      secret === null ? protectedMode && incoming.isUnknown : secret.isRequired && !incoming.socket.isSealed;
+    const fault = secret === null ? onlyLocal : hello.offer.keys.length === 0 ? noSecret : otherSecret;
     if (hello.kind === 'admin')
       return isStranger ? this.#refuse(incoming, adminClient, 'admin', fault) : this.#admitAdmin(incoming);
     if (isStranger) return this.#judgePeer(incoming, hello, { kind: 'refused', reason: fault });

@@ -37,6 +37,8 @@ export interface TcpTransportOptions {
    * certificate of one of the `peers`. With a required `secret`, it must prove that it knows the secret.
    */
   readonly listen: Omit<Address, 'host'> & { readonly host: string | null };
+  /** Whether, without a secret, a caller on another machine needs a certificate. Default: true. */
+  readonly protectedMode?: boolean;
   readonly peers: Peers;
   readonly clock: Clock;
   readonly prng: Prng;
@@ -147,6 +149,7 @@ export class TcpTransport implements Transport {
     };
     this.#context = context;
     this.#acceptor = new Acceptor({
+      protectedMode: this.#options.protectedMode ?? true,
       onException: this.#options.onException ?? rethrow,
       context,
       cloneCheck: this.#cloneCheck,

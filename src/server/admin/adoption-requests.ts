@@ -46,6 +46,8 @@ export interface ServerSurvey {
   /** The explicit settings, from the file and the variables, without those for keys and paths. */
   readonly settings: Omit<ConfigInput, 'servers'>;
   readonly requiresSecret: boolean;
+  /** Set if the clients need no login, but protected mode admits only those on the server's machine. */
+  readonly hasOnlyLocalClients?: true;
   readonly tls: (TlsConfig & { readonly caText: string }) | null;
   readonly isManaged: boolean;
   readonly isInContainer: boolean;
@@ -103,6 +105,7 @@ const ASK_MS_MAX = 5_000;
 const REPLACED_SETTINGS = [
   'path',
   'bind',
+  'protectedMode',
   'tls',
   'clusterSecret',
   'clusterSecretFile',
@@ -118,6 +121,7 @@ function surveyOwn({
   status,
   redisSurvey,
   addressOf,
+  service: { gate },
 }: AdoptionHost): ServerSurvey {
   const { tls, secret, explicit, initialUsersFile } = config;
   const { host = '', port: logPort = 0 } = addressOf(serverId) ?? {};
@@ -129,6 +133,8 @@ function surveyOwn({
       Object.entries(explicit).filter(([name]) => !REPLACED_SETTINGS.includes(name)),
     ),
     requiresSecret: secret?.isRequired === true,
+    ...(gate.protectedMode !== null &&
+      (!gate.access.isOn || gate.legacy.hasAnonymous) && { hasOnlyLocalClients: true }),
     tls: tls && { ...tls, caText: readFileSync(tls.ca, 'utf8') },
     isManaged: initialUsersFile !== null && tls !== null,
     isInContainer: process.env['KVRAFT_IMAGE_CONFIG'] !== undefined,

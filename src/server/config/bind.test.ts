@@ -5,13 +5,11 @@ import { parseConfig } from './config.ts';
 
 type Entry = Pick<ServerInput, 'hostname' | 'bind'>;
 
-/** The bind address of each entry. A trailing `!` marks a server that listens on all interfaces only by default. */
+/** The bind address of each entry. */
 function binds(entries: readonly Entry[], rest: Partial<ConfigInput> = {}): string {
   const servers = entries.map((entry, id) => ({ id, clientPort: 8_000 + id, logPort: 9_000 + id, ...entry }));
   const config = parseConfig(JSON.stringify({ servers, ...rest }), 'config.json');
-  return config.servers
-    .map(({ bind, isOpenByDefault }) => `${bind ?? '*'}${isOpenByDefault ? '!' : ''}`)
-    .join(' ');
+  return config.servers.map(({ bind }) => bind ?? '*').join(' ');
 }
 
 const at = (...hostnames: string[]): Entry[] => hostnames.map((hostname) => ({ hostname }));
@@ -23,9 +21,9 @@ test('servers listen only on loopback if all configured hosts are loopback addre
   assert.equal(binds(at('127.0.0.1.example.org')), '*');
 });
 
-test('a server without a hostname listens on all interfaces and is flagged for a warning', () => {
-  assert.equal(binds([{}]), '*!');
-  assert.equal(binds([{}, { hostname: 'localhost' }]), '*! *');
+test('a server without a hostname listens on all interfaces', () => {
+  assert.equal(binds([{}]), '*');
+  assert.equal(binds([{}, { hostname: 'localhost' }]), '* *');
   assert.equal(binds([{}], { bind: '*' }), '*');
 });
 

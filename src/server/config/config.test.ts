@@ -41,7 +41,6 @@ test('comments, trailing commas and the placeholder path "..." are accepted', ()
     id: 1,
     hostname: 'localhost',
     bind: 'localhost',
-    isOpenByDefault: false,
     clientPort: 8001,
     logPort: 9001,
     listeners: [{ protocol: 'text', dialect: 'kvraft', port: 8001 }],

@@ -31,8 +31,6 @@ import { memoryLimitBytes } from '../../common/process-limits.ts';
 /** One server of the cluster. */
 export interface ServerConfig extends HostConfig {
   readonly id: number;
-  /** True if the server listens on all interfaces only because neither `hostname` nor `bind` is set. */
-  readonly isOpenByDefault: boolean;
   /** Set if the entry has no `hostname`, which is then `localhost`. */
   readonly isUnnamed?: true;
   /** The port of the first listener, which serves the text protocol. */
@@ -63,7 +61,7 @@ export interface ClusterConfig extends Omit<ConfigSettings, 'redisAnnounce' | 's
   readonly sentinelAnnounce: readonly Announcement[];
   readonly memory: MemoryBudget;
   readonly replica: ReplicaOptions;
-  /** Null if there is no cluster secret. Without TLS, any process that reaches a LogPort can then act as a server. */
+  /** Null if there is no cluster secret. */
   readonly secret: SecretConfig | null;
   /** Null if the audit log is disabled. */
   readonly audit: AuditConfig | null;
@@ -144,7 +142,6 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     servers: servers.map((server) => ({
       ...server,
       ...resolveHost(server, entries),
-      isOpenByDefault: server.hostname === '' && server.bind === '',
       ...(server.hostname === '' && { isUnnamed: true }),
     })),
     monitors: monitors.map((monitor) => ({ ...monitor, ...resolveHost(monitor, entries) })),
@@ -175,7 +172,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
 /** The ports of one server, each with the name of the setting that defines it. */
 type ServerAddresses = readonly { readonly location: string; readonly port: number }[];
 
-type ServerEntry = Omit<ServerConfig, 'bind' | 'isOpenByDefault'> & HostEntry;
+type ServerEntry = Omit<ServerConfig, 'bind'> & HostEntry;
 
 function parseServer(
   fields: ConfigFields,

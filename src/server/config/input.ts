@@ -102,6 +102,8 @@ export interface ConfigInput {
   readonly founding?: 'majority' | 'all';
   /** Whether the cluster finishes an upgrade automatically or waits for `kvraft upgrade --finish`. */
   readonly finishUpgrade?: 'automatic' | 'manual';
+  /** Set to `false` to serve other machines without authentication, and other servers without a secret or TLS. */
+  readonly protectedMode?: boolean;
   /** Enables TLS between servers and for clients. */
   readonly tls?: TlsInput;
   /**

@@ -71,6 +71,11 @@ const dataPath: type.SettingType<string> = {
 export const CLUSTER_SETTINGS = {
   path: machine(1, dataPath, "The parent of each server's data directory, `server-<id>`."),
   bind: machine(2, type.host, 'The [listen address](#listen-address) of all servers.'),
+  protectedMode: inherited(
+    7,
+    type.flag(true),
+    'Whether other machines [need credentials](security.md#protected-mode) on every port.',
+  ),
   // A joining server gets the dialects with the entries of the servers.
   dialect: machine(1, type.choice(textDialectNames, 'kvraft'), 'The [dialect](#servers) of all servers.'),
   httpHosts: inherited(

@@ -7,7 +7,6 @@ import type { OpenPart } from '../../replication/replica/open/open-data-director
 import { openClusterKeys } from '../security/cluster-secret.ts';
 import { listen } from '../runtime/lifecycle.ts';
 import { randomPrng } from '../../base/random-prng.ts';
-import { serverPortWarnings } from '../security/reach.ts';
 import { prepareRebuild } from '../members/rebuild.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import {
@@ -44,11 +43,10 @@ export async function openReplica<Result>(options: OpenReplicaOptions<Result>): 
   let replica: RunningReplica<Result> | null = null;
   const own = servers.find(({ id }) => id === serverId);
   const others = servers.filter((server) => server !== own);
-  const reach = { ...parsed, bind: own?.bind ?? null, logPort: own?.port ?? 0 };
-  for (const warning of serverPortWarnings(reach)) logger.warn({}, warning);
   const transport = new TcpTransport({
     serverId,
     listen: { port: own?.port ?? 0, host: own?.bind ?? null, ...keys },
+    protectedMode: config.protectedMode,
     peers: new Map(servers.map((server) => [server.id, [server]])),
     clock: nodeClock,
     prng: randomPrng(),

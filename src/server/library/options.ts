@@ -13,6 +13,7 @@ import { SERVER_ID_MAX } from '../config/config.ts';
 import type { TlsFiles } from '../../common/tls/tls-files.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { StateMachine } from './state-machine.ts';
+import { protectedModeOf } from '../config/protected-mode.ts';
 
 /** The id of a replica and the address at which the other replicas reach it. */
 export interface ReplicaAddress {
@@ -71,6 +72,8 @@ export interface OpenReplicaOptions<Result> {
   readonly clusterSecret?: string;
   /** Set to `false` while rolling out the secret, to accept replicas that do not have it yet. Default: `true`. */
   readonly clusterSecretRequired?: boolean;
+  /** Set to `false` to accept replicas on other machines without a secret or TLS. `KVRAFT_PROTECTED_MODE` sets the default, which is `true`. */
+  readonly protectedMode?: boolean;
 }
 
 export interface Member extends Address {
@@ -91,6 +94,7 @@ export interface ReplicaConfig {
   readonly tls: ReturnType<typeof parseTlsFiles> | null;
   /** Null if no cluster secret is configured. */
   readonly secret: SecretConfig | null;
+  readonly protectedMode: boolean;
 }
 
 const MIB = 1024 * 1024;
@@ -132,6 +136,7 @@ export function parseOptions(options: object): ReplicaConfig {
   const tls = tlsFields && parseTlsFiles(tlsFields);
   tlsFields?.done();
   const secret = parseSecret(top);
+  const protectedMode = top.flag('protectedMode') ?? protectedModeOf(process.env) ?? true;
   top.done();
   if (!servers.some((server) => server.id === id)) throw top.fault('servers', `no server has id ${id}`);
   const names = servers.flatMap((server) => [
@@ -140,7 +145,17 @@ export function parseOptions(options: object): ReplicaConfig {
   ]);
   const twice = names.find((name, at) => names.indexOf(name) < at);
   if (twice !== undefined) throw top.fault('servers', `duplicate ${twice}`);
-  return { id, servers, dataDir: resolve(dataDir), rebuild, requestTimeoutMs, replica, tls, secret };
+  return {
+    id,
+    servers,
+    dataDir: resolve(dataDir),
+    rebuild,
+    requestTimeoutMs,
+    replica,
+    tls,
+    secret,
+    protectedMode,
+  };
 }
 
 /** Throws `INVALID_ARGUMENT` if `options` is not an object. */

@@ -157,7 +157,6 @@ export class ClusterRecord {
           this.#configured.find((server) => server.id === id && isReachedAsConfigured(server, endpoints)) ?? {
             ...serverAt(id, endpoints),
             bind: null,
-            isOpenByDefault: false,
           },
       );
     const recorded = [...own, ...others].toSorted((a, b) => a.id - b.id);

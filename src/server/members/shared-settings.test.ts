@@ -36,6 +36,7 @@ const shared: Required<
   tls: { cert: 'a.pem', key: 'a.key', ca: 'ca.pem', clientCertAuth: true },
   auditLog: { file: 'logs/audit.log', reads: ['geheim/ü'], writes: [''] },
   httpHosts: ['kv.example'],
+  protectedMode: false,
   publicMetrics: true,
   publicSentinel: true,
   requestTimeoutMs: 1_234,

@@ -6,6 +6,7 @@ import { generationOf } from '../../replication/raft/types.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import type { RunningServer, UserSource } from '../runtime/setup.ts';
+import { protectedModeText } from '../service/access/protected-mode.ts';
 
 export interface ChartUsers {
   /** Whether `update` is going to enable authentication. A new cluster is closed until it has. */
@@ -18,6 +19,10 @@ export interface ChartUsers {
 
 export class PodUsers implements UserSource {
   readonly purpose = 'update the users';
+  readonly refusal = protectedModeText(
+    'Set the Helm values auth.enabled and auth.secretName',
+    'set config.protectedMode=false, or the variable KVRAFT_PROTECTED_MODE=false',
+  );
   readonly everyMs: number;
   readonly #declared: ChartUsers | undefined;
   readonly #directory: string;

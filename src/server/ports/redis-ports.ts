@@ -2,7 +2,7 @@
 import { chmodSync, lstatSync, rmSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Logger } from '../../base/logger.ts';
-import { isLoopback } from '../../base/loopback.ts';
+import { isLocalAddress, isLoopback } from '../../base/loopback.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { AccessView } from '../../state/access/access.ts';
 import type { RedisSurvey } from '../admin/adoption-requests.ts';
@@ -174,7 +174,7 @@ export class RedisPorts implements Listener {
       acl,
     };
     const refuseRemote = (peer: Peer): Buffer | null =>
-      isLoopback(peer.address) || !needsNoPassword(acl, service.gate.access) ? null : PROTECTED;
+      isLocalAddress(peer.address) || !needsNoPassword(acl, service.gate.access) ? null : PROTECTED;
     const listener = new RedisListener({
       ...{
         ...address,

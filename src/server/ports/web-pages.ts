@@ -55,7 +55,11 @@ export function consolePage(): readonly HttpRoute[] {
       about: 'Open the web console',
       needs: 'nothing',
       answers: { 200: { about: 'the HTML page', type: 'text/html' } },
-      answer: (exchange) => answer('index.html', exchange),
+      // The console could show nothing, so the browser gets the reason instead.
+      answer: (exchange) =>
+        exchange.principal.isShutOut
+          ? exchange.fail(exchange.principal.refusal)
+          : answer('index.html', exchange),
     }),
     route({
       name: 'readConsoleFile',

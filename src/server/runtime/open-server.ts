@@ -142,6 +142,7 @@ function transportOptions(
   return {
     serverId,
     listen: { port: own.logPort, host: own.bind, tls, secret },
+    protectedMode: config.protectedMode,
     peers: peersOf(config, setup),
     clock: platform.clock,
     prng: platform.newPrng(),

@@ -58,7 +58,13 @@ import { clientCapacity } from '../ports/open-files.ts';
 import { isFirstStart } from '../members/cluster-record.ts';
 import { foundingOf, type Founding } from '../members/first-founding.ts';
 import type { KnownAddresses } from '../members/known-addresses.ts';
-import { logReach, openPortsOf, serverPortWarnings, type OpenPort, type Reach } from '../security/reach.ts';
+import {
+  describeReach,
+  openPortsOf,
+  requiresCertificate,
+  type OpenPort,
+  type Reach,
+} from '../security/reach.ts';
 import { AddressProbe } from '../members/address-probe.ts';
 import { ReadSharing } from '../cluster/read-sharing.ts';
 import type { AccessView } from '../../state/access/access.ts';
@@ -68,6 +74,8 @@ import { ProgressMarker } from '../host/progress-mark.ts';
 import { Integrity } from '../integrity/integrity.ts';
 import type { OpenPart } from '../../replication/replica/open/open-data-directory.ts';
 import type { OpenServer, OpenSetup } from './setup.ts';
+import { protectedModeText, type ProtectedMode } from '../service/access/protected-mode.ts';
+import { isTokenOf } from '../../replication/net/cluster-secret.ts';
 
 /** Shorter than the time for which a command waits at the peer port. */
 const OWN_CHANGE_MS_MAX = 5_000;
@@ -121,6 +129,15 @@ function openEngine(
   if (known !== null) return openReplica({ ...setup, addresses: known.addresses });
   const viewServers = config.monitors.map(({ id }) => monitorNode(id));
   return openPrimaryBackup({ ...setup, viewServers, timings: config.timings });
+}
+
+/** A certificate is a credential even if it names no user. */
+function protectedModeOf({ config, secret, users = [] }: OpenSetup): ProtectedMode | undefined {
+  if (!config.protectedMode || requiresCertificate(config.tls)) return undefined;
+  return {
+    refusal: users.find(({ refusal }) => refusal !== undefined)?.refusal ?? protectedModeText(),
+    provesSecret: (token) => secret !== null && isTokenOf(secret, token),
+  };
 }
 
 export class Server implements OpenServer {
@@ -188,14 +205,13 @@ export class Server implements OpenServer {
     this.#passwords = new PasswordThread(clock, logger);
     const service = new Service({
       whyClosed: (protocol) => this.#whyClosedTo(protocol),
+      protectedMode: protectedModeOf(setup),
       keepsAuthentication: opening.keepsAuthentication,
-      ...{ logger, serverId, replica, machine, legacyScope },
+      ...{ logger, serverId, replica, machine, legacyScope, memory, clock },
       audit: this.#audit,
       passwords: this.#passwords,
       passwordProtocol: setup.isRedisOnly && 'redis',
-      memory,
       fileSettings: config.fileSettings,
-      clock,
     });
     this.#service = service;
     this.#clockCheck = new ClockCheck(clock, replica);
@@ -352,7 +368,6 @@ export class Server implements OpenServer {
     this.#integrity.start();
     this.#clockCheck.start();
     const { config, logger } = this.#setup;
-    for (const warning of serverPortWarnings(this.#reach)) logger.warn({}, warning);
     if (config.legacyAccess !== null && config.secret?.isRequired === false)
       logger.ignoring(
         'clusterSecretRequired',
@@ -360,7 +375,7 @@ export class Server implements OpenServer {
       );
     if (!this.#setup.isRedisOnly)
       this.#cancelStartupLog = whenCaughtUp({ replica, isBlank: this.isBlank, clock: this.#clock }, () =>
-        logReach(logger, this.#reach),
+        logger.info({}, describeReach(this.#reach)),
       );
     if (this.#setup.isRedisOnly || this.#own.listeners.some(({ protocol }) => protocol === 'redis'))
       this.#loadLua();
@@ -405,10 +420,10 @@ export class Server implements OpenServer {
   }
 
   get #reach(): Reach {
-    const { tls, secret } = this.#setup.config;
+    const { tls, secret, protectedMode } = this.#setup.config;
     // A server that is closed is about to get its users.
     const hasUsers = this.#open.machine.access.isOn || this.#opening.whyClosed !== '';
-    return { ...this.#own, tls, secret, hasUsers };
+    return { ...this.#own, tls, secret, protectedMode, hasUsers };
   }
 
   get openPorts(): OpenPort[] {

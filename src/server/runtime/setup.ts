@@ -28,6 +28,8 @@ import type { IntegritySetup } from '../integrity/integrity.ts';
 export interface UserSource {
   /** Returns a reason to fail the readiness check and refuse clients, or an empty string. */
   whyClosed?(isAuthenticationOn: boolean): string;
+  /** Replaces the usual error of protected mode, whose remedies do not fit this way of starting a server. */
+  readonly refusal?: string;
   /** Is repeated until it resolves with true. A source whose owner applies it has none. */
   apply?(server: RunningServer, logger: Logger): Promise<boolean>;
   /** Completes "cannot …" in the message about a failure of `apply`. */

@@ -30,7 +30,6 @@ import { closeMember, listen } from './lifecycle.ts';
 import { SpareDescriptors } from '../host/spare-descriptors.ts';
 import { startSelfChecks } from './self-checks.ts';
 import { randomPrng } from '../../base/random-prng.ts';
-import { serverPortWarnings } from '../security/reach.ts';
 import { moveAside, prepareRebuild } from '../members/rebuild.ts';
 import { withStoppedMember } from '../recovery/stopped-member.ts';
 import { programVersion } from '../../common/program-version.ts';
@@ -57,8 +56,6 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
   const own = ownViewServer(setup);
   checkConfigWarnings(config, monitorDirectory(config, own.id), logger);
   const keys = await openClusterKeys(config, logger);
-  for (const warning of serverPortWarnings({ ...config, ...own, logPort: own.port }))
-    logger.warn({}, warning);
   const others = config.monitors.filter((each) => each !== own).map((each) => monitorAddress(each, keys));
   return withRepairs(await openMonitor({ ...setup, logger }, keys), {
     others,
@@ -81,6 +78,7 @@ async function openMonitor(
   const transport = new TcpTransport({
     serverId: monitorNode(own.id),
     listen: { port: own.port, host: own.bind, ...keys },
+    protectedMode: config.protectedMode,
     peers: peersOf(config, keys),
     clock: nodeClock,
     prng: randomPrng(),

@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLogger } from '../../base/logger.ts';
 import { ManualClock } from '#test/support/replication/net/transport.js';
 import { whenCaughtUp } from '../../replication/replica/open/caught-up.ts';
 import type { ReadOutcome } from '../../replication/replica/replicator.ts';
 import { parseConfig } from '../config/config.ts';
-import { describeReach, logReach, openPortsOf, serverPortWarnings, type Reach } from './reach.ts';
+import { describeReach, openPortsOf, type Reach } from './reach.ts';
 
 const SECRET = 'x'.repeat(32);
 const tls = { cert: 'a.pem', key: 'a.key', ca: 'ca.pem' };
@@ -20,6 +19,10 @@ test('one log line describes who can connect to a server, how, and with what acc
   const lines: [Reach, string][] = [
     [
       reachOf({}),
+      'reachable from any machine: port 9000 for servers without authentication, but only on localhost (protected mode); kvraft:8000 http:8100 for clients, which connect without TLS and can read and write all keys, but only on localhost (protected mode)',
+    ],
+    [
+      reachOf({ protectedMode: false }),
       'reachable from any machine: port 9000 for servers without authentication; kvraft:8000 http:8100 for clients, which connect without TLS and can read and write all keys',
     ],
     [
@@ -34,21 +37,9 @@ test('one log line describes who can connect to a server, how, and with what acc
   for (const [reach, line] of lines) assert.equal(describeReach(reach), line);
 });
 
-test('an unauthenticated peer port causes a warning unless it is bound to loopback', () => {
-  const open = /any process that can reach port 9000 can act as a server .* clusterSecretFile/;
-  assert.match(serverPortWarnings(reachOf({})).join(), open);
-  assert.match(serverPortWarnings(reachOf({ bind: '*' }, true, 'localhost')).join(), open);
-  const notYet = reachOf({ clusterSecret: SECRET, clusterSecretRequired: false });
-  assert.match(serverPortWarnings(notYet).join(), /until "clusterSecretRequired": false is removed/);
-  const closed = [{ clusterSecret: SECRET }, { tls }, { bind: 'localhost' }, { bind: '127.0.0.1' }];
-  for (const fields of closed) assert.deepEqual(serverPortWarnings(reachOf(fields)), []);
-  assert.deepEqual(serverPortWarnings(reachOf({}, false, 'localhost')), []);
-});
-
 test('a server logs whether clients must authenticate only when it has caught up', () => {
   const clock = new ManualClock();
   const lines: string[] = [];
-  const note = (_: object, message: string): void => void lines.push(message);
   const barriers: ((outcome: ReadOutcome) => void)[] = [];
   let leader: number | null = null;
   let hasUsers = false;
@@ -57,9 +48,9 @@ test('a server logs whether clients must authenticate only when it has caught up
     readBarrier: (_deadlineMs: number, done: (outcome: ReadOutcome) => void) => void barriers.push(done),
     status: () => ({ commitIndex: 1, lastApplied: 1 }),
   };
-  const logger = { ...silentLogger, info: note, warn: note };
-  whenCaughtUp({ replica, isBlank: false, clock }, () =>
-    logReach(logger, { ...reachOf({ clusterSecret: SECRET }, hasUsers), isOpenByDefault: true }),
+  whenCaughtUp(
+    { replica, isBlank: false, clock },
+    () => void lines.push(describeReach(reachOf({ clusterSecret: SECRET }, hasUsers))),
   );
   clock.advance(1_000);
   leader = 1;
@@ -74,12 +65,12 @@ test('a server logs whether clients must authenticate only when it has caught up
 
 test('certificates do not count as protection while plaintext is accepted', () => {
   for (const mode of ['allow', 'prefer']) {
-    const reach = reachOf({ tls: { ...tls, clientCertAuth: true, mode } });
+    const reach = reachOf({ tls: { ...tls, clientCertAuth: true, mode }, protectedMode: false });
     assert.match(
       describeReach(reach),
       /servers without authentication; .* with mutual TLS or without TLS and/,
     );
-    assert.deepEqual(serverPortWarnings(reach), serverPortWarnings(reachOf({})));
+    assert.deepEqual(openPortsOf(reach), openPortsOf(reachOf({ protectedMode: false })));
   }
 });
 
@@ -88,9 +79,12 @@ test('a port is open if other machines reach it without any credentials', () => 
     openPortsOf(reach)
       .map(({ kind, port }) => `${kind}:${port}`)
       .join(' ');
-  assert.equal(portsOf(reachOf({})), 'clients:8000 clients:8100 peers:9000');
-  assert.equal(portsOf(reachOf({ tls, bind: '*' })), 'clients:8000 clients:8100');
-  assert.equal(portsOf(reachOf({}, true)), 'peers:9000');
+  const open = { protectedMode: false };
+  assert.equal(portsOf(reachOf(open)), 'clients:8000 clients:8100 peers:9000');
+  assert.equal(portsOf(reachOf({ ...open, tls, bind: '*' })), 'clients:8000 clients:8100');
+  assert.equal(portsOf(reachOf(open, true)), 'peers:9000');
+  assert.equal(portsOf(reachOf({ clusterSecret: SECRET, clusterSecretRequired: false })), 'peers:9000');
+  assert.equal(portsOf(reachOf({})), '');
   for (const closed of [{ bind: 'localhost' }, { tls: { ...tls, clientCertAuth: true } }])
-    assert.equal(portsOf(reachOf(closed)), '');
+    assert.equal(portsOf(reachOf({ ...open, ...closed })), '');
 });

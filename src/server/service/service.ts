@@ -38,7 +38,14 @@ export interface ServiceSetup
   extends
     Pick<
       GateSetup,
-      'clock' | 'audit' | 'passwords' | 'passwordProtocol' | 'legacyScope' | 'logger' | 'whyClosed'
+      | 'clock'
+      | 'audit'
+      | 'passwords'
+      | 'passwordProtocol'
+      | 'legacyScope'
+      | 'logger'
+      | 'whyClosed'
+      | 'protectedMode'
     >,
     Pick<PolicySetup, 'keepsAuthentication'>,
     Pick<SessionlessParts, 'enqueue'> {

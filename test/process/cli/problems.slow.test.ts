@@ -67,7 +67,11 @@ test('status --wait fails while a server is down, and returns once it is back', 
 });
 
 test('a single server that is open to the network is named, and status still succeeds', async () => {
-  await using cluster = await ProcessCluster.create(1, { bind: '*', clusterSecret: 's'.repeat(32) });
+  await using cluster = await ProcessCluster.create(1, {
+    bind: '*',
+    protectedMode: false,
+    clusterSecret: 's'.repeat(32),
+  });
   cluster.startAll();
   assert.equal((await run(cluster, 'status', '--wait')).code, 0);
   assert.equal((await run(cluster, 'put', 'key', 'value')).code, 0);

@@ -108,20 +108,9 @@ test(
       const { ClientPort, LogPort } = cluster.address(0);
       const open = await Promise.all([ClientPort, LogPort, RpcPort, MemcachedPort, HttpPort].map(isOpen));
       assert.deepEqual(open, new Array(5).fill('bind' in extra));
-      assert.doesNotMatch(cluster.logs.get(0) ?? '', /any client that can reach this machine/);
     }
   },
 );
-
-test('a server without a host name or bind setting warns that it is open to the network', async () => {
-  await using cluster = await ProcessCluster.create(1, {}, () => ({ Hostname: undefined }));
-  cluster.startAll();
-  const log = await until(
-    'the server has logged a warning about clients',
-    async () => /^.*"level":40.*any client.*$/m.exec(cluster.logs.get(0) ?? '')?.[0],
-  );
-  assert.match(log, /any client that can reach this machine can read and write all keys: set /);
-});
 
 test('a cross-site POST to a client port writes nothing', async () => {
   const [MemcachedPort = 0] = await freePorts(1);

@@ -91,6 +91,10 @@ spec:
             - { name: KVRAFT_USER, value: {{ quote $user }} }
             - name: KVRAFT_PASSWORD
               valueFrom: { secretKeyRef: { name: {{ .Values.auth.secretName | quote }}, key: {{ quote $user }} } }
+            {{- else }}
+            # Without users, the cluster secret is the credential that protected mode accepts.
+            - name: KVRAFT_CLUSTER_SECRET
+              valueFrom: { secretKeyRef: { name: {{ .Values.clusterSecretName | default $fullname | quote }}, key: cluster-secret } }
             {{- end }}
             {{- with .Values.backup.extraEnv }}
             {{- toYaml . | nindent 12 }}

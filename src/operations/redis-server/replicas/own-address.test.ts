@@ -22,7 +22,7 @@ test('a recreated container announces its new address in the same network', () =
 
 test('a server announces an address at which it listens, unless its configuration names one', () => {
   const announced = (flags: string): string => {
-    const { host, logPort } = endpointsAt('10.0.0.1', translate(flags.split(' '), process.cwd(), false));
+    const { host, logPort } = endpointsAt('10.0.0.1', translate(flags.split(' '), process.cwd()));
     return `${host}:${logPort}`;
   };
   const tls = '--tls-port 7000 --tls-cert-file a --tls-key-file b --tls-ca-cert-file c';

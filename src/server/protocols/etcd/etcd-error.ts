@@ -1,5 +1,6 @@
 /** etcd's errors. Its clients compare both the codes and the texts. */
 import type { ErrorCode, KvraftError } from '../../../common/errors.ts';
+import { ProtectedModeError } from '../../service/access/principal.ts';
 
 /** The status codes of gRPC. */
 export const grpcCode = {
@@ -125,6 +126,8 @@ const equivalents: Readonly<
 /** Converts an error to its etcd equivalent. `isSilent` is true if the client presented no credentials. */
 export function etcdErrorOf(error: EtcdError | KvraftError, isSilent = false): EtcdError {
   if (error instanceof EtcdError) return error;
+  // Clients log in again after the status Unauthenticated, which would not help.
+  if (error instanceof ProtectedModeError) return new EtcdError('permissionDenied', error.message);
   if (error.code === 'UNAUTHENTICATED' && isSilent) return refusal('userEmpty');
   if (error.code === 'QUOTA_EXCEEDED' && error.retryable) return refusal('tooManyRequests');
   const equivalent = equivalents[error.code];

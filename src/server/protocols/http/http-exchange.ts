@@ -4,7 +4,7 @@ import { CLIENT_NAME_RULE, isClientName } from '../../../common/client-name.ts';
 import { invalid, KvraftError, messageOf, type ErrorCode } from '../../../common/errors.ts';
 import { parseJson } from '../../../common/json.ts';
 import { Oversized, RateExceeded } from '../../service/kv-service.ts';
-import type { Principal } from '../../service/access/principal.ts';
+import { ProtectedModeError, type Principal } from '../../service/access/principal.ts';
 import { errorBody } from '../../listeners/http1/error-body.ts';
 import { bodyBytesOf, type Http1Request } from '../../listeners/http1/http1-request.ts';
 import { BodyBuffer } from '../../../api/wire/body-buffer.ts';
@@ -265,7 +265,9 @@ export class HttpExchange implements HttpSender {
     const { code, outcome, version } = error;
     if (error instanceof Oversized)
       this.#principal.refused(error.limit, { command: `${this.method} ${this.path}`, key: error.key });
-    const usual = code === 'UNAUTHENTICATED' && this.#isUnchecked ? 503 : statusOf(error);
+    // After a 401, a browser would ask for a password that does not exist.
+    const own = error instanceof ProtectedModeError ? 403 : statusOf(error);
+    const usual = code === 'UNAUTHENTICATED' && this.#isUnchecked ? 503 : own;
     const known = status ?? (outcome === 'unknown' ? 504 : usual);
     const more = {
       'Content-Type': 'application/json',

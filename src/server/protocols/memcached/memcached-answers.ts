@@ -3,6 +3,7 @@ import type { OpStatus } from '../../../api/replies.ts';
 import type { MemcachedRequest } from './wire/memcached-requests.ts';
 import type { WriteResult } from '../../service/kv-service.ts';
 import type { Stat } from './memcached-stats.ts';
+import { ProtectedModeError } from '../../service/access/principal.ts';
 
 const pastQuota = 'SERVER_ERROR quota exceeded';
 /** The replies that classic and meta commands have in common. */
@@ -73,7 +74,9 @@ export function statsLines(group: string, stats: readonly Stat[] | null): string
 export const overtaken = new KvraftError('INTERNAL', 'the key has changed since', { outcome: 'unknown' });
 
 /** The reply line for a failed request. It lets the client distinguish "not executed" from an unknown outcome. */
-export function errorLine({ code, outcome }: KvraftError): string {
+export function errorLine(error: KvraftError): string {
+  const { code, outcome, message } = error;
+  if (error instanceof ProtectedModeError) return `CLIENT_ERROR ${message}`;
   if (outcome === 'unknown')
     return `SERVER_ERROR unknown outcome (${code}): it may or may not have been executed`;
   if (code === 'UNAUTHENTICATED') return 'CLIENT_ERROR unauthenticated';

@@ -4,7 +4,7 @@ import { KvraftError } from '../../../common/errors.ts';
 import type { OpStatus } from '../../../api/replies.ts';
 import type { AfterAnswer, Plan, RequestHandler } from '../../listeners/request-handler.ts';
 import type { Gate } from '../../service/access/gate.ts';
-import type { Principal } from '../../service/access/principal.ts';
+import { ProtectedModeError, type Principal } from '../../service/access/principal.ts';
 import type { ReadOutcome, ReadRecord, WriteResult, WriteOp } from '../../service/kv-service.ts';
 import type { Credentials } from '../../../api/wire/credentials.ts';
 import { overtaken } from './memcached-answers.ts';
@@ -292,7 +292,9 @@ export function faultOf(kind: BinaryWrite['kind'], status: OpStatus): BinaryFaul
 }
 
 /** The failure for an error. It lets the client distinguish "not executed" from an unknown outcome. */
-function faultOfError({ code, outcome }: KvraftError): BinaryFault {
+function faultOfError(error: KvraftError): BinaryFault {
+  const { code, outcome, message } = error;
+  if (error instanceof ProtectedModeError) return [binaryStatus.unauthenticated, message];
   if (outcome === 'unknown') {
     return [binaryStatus.internal, `Unknown outcome (${code}): it may or may not have been executed`];
   }

@@ -44,6 +44,7 @@ import {
   withReadOnlyError,
 } from './read-only.ts';
 import {
+  loginError,
   NO_LOGIN,
   type Handler,
   type ResultOrTask,
@@ -177,7 +178,7 @@ function planCommand(client: RedisClient, args: Args): Step {
     (transaction !== null || !isForGuests(client.setup.cluster, command))
   ) {
     client.principal.wasDenied('authentication', { command: command.name });
-    return reject(client, args, NO_LOGIN);
+    return reject(client, args, loginError(client.principal.refusal));
   }
   // It also checks whether a role denies such a command, and confirms the denial behind a read barrier.
   const denial = own !== null || transaction !== null ? refuseIfDenied(client, command.name, args) : null;

@@ -9,7 +9,7 @@ import { CHANNEL, PATTERN, SHARD_CHANNEL, type TopicKind } from '../../../state/
 import { encodeReply, type RedisError, type Reply, type RespVersion } from '../../../api/redis/reply.ts';
 import type { WatchedKey } from '../../../api/redis/request.ts';
 import type { RequestListenerOptions } from '../../listeners/request-connection.ts';
-import type { Login, Principal } from '../../service/access/principal.ts';
+import { ProtectedModeError, type Login, type Principal } from '../../service/access/principal.ts';
 import {
   endpoint,
   type CommandStatistics,
@@ -25,6 +25,10 @@ import type { SentinelMonitor } from './sentinel/monitor.ts';
 import { Encoded, error } from './wire/resp-replies.ts';
 
 export const NO_LOGIN = error('NOAUTH Authentication required.');
+
+/** The reply for `UNAUTHENTICATED`. */
+export const loginError = (refusal: KvraftError): RedisError =>
+  refusal instanceof ProtectedModeError ? error(`DENIED ${refusal.message}`) : NO_LOGIN;
 
 /** The settings that all connections of a listener share. */
 export interface RedisSetup extends Pick<
@@ -263,9 +267,10 @@ export function readWith<T>(outcome: ReadOutcome, read: (view: ReadView) => T): 
  * The reply for a failed request, or null if the connection must close instead. An error reply always means that the command was
  * not executed. If this server cannot serve at all, closing makes the client try another one.
  */
-function errorReply({ code, outcome, retryable, message }: KvraftError): RedisError | null {
+function errorReply(failure: KvraftError): RedisError | null {
+  const { code, outcome, retryable, message } = failure;
   if (outcome === 'unknown' || code === 'TIMEOUT' || code === 'NOT_LEADER' || code === 'STOPPED') return null;
-  if (code === 'UNAUTHENTICATED') return NO_LOGIN;
+  if (code === 'UNAUTHENTICATED') return loginError(failure);
   if (code === 'PERMISSION_DENIED') return error(`NOPERM ${encodeUtf8(message)}`);
   if (code === 'RESTORING') return error(`LOADING ${message}`);
   if (code === 'NO_SPACE') return error(`OOM ${encodeUtf8(message)}`);

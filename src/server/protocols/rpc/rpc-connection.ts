@@ -3,6 +3,7 @@ import { FrameDecoder } from '../../../common/frame.ts';
 import { limits } from '../../../common/limits.ts';
 import {
   allFeatures,
+  SHUT_OUT,
   clientFeature,
   decodeHello,
   encodeRefusal,
@@ -174,7 +175,8 @@ export class RpcConnection implements ClientConnection {
     const { clusterId } = engine.status();
     const leaderId = engine.leaderServer();
     const server = { clusterId, serverId, leaderId, servers, keyBytesMax, valueBytesMax };
-    this.#write(encodeWelcome({ features: allFeatures, ...server }));
+    const features = allFeatures | (this.#execution.principal.isShutOut ? SHUT_OUT : 0);
+    this.#write(encodeWelcome({ features, ...server }));
     if ((hello.features & clientFeature.servers) !== 0) this.#setup.followers.add(this);
   }
 

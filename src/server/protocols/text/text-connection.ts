@@ -22,6 +22,7 @@ import type {
   TextReadRequest,
   TextWriteRequest,
 } from './wire/text-requests.ts';
+import { ProtectedModeError } from '../../service/access/principal.ts';
 
 const MS_PER_S = 1_000;
 
@@ -101,6 +102,7 @@ class TextHandler implements RequestHandler<TextRequest> {
 
   answerLogin(_request: TextRequest, refusal: KvraftError | null): AfterAnswer {
     if (refusal === null) this.#replies.line('OK');
+    else if (refusal instanceof ProtectedModeError) this.#fail(refusal);
     // A cluster that never had users treats `auth` as an unknown command, like the stores that these dialects imitate.
     else if (refusal.code === 'UNAUTHENTICATED' && this.#service.gate.access.version === 0)
       this.#replies.line(this.#dialect.malformed);
@@ -123,8 +125,10 @@ class TextHandler implements RequestHandler<TextRequest> {
     return 'go-on';
   }
 
-  #fail({ code }: KvraftError): void {
+  #fail(error: KvraftError): void {
+    const { code, message } = error;
     const { refused, pastQuota, internal } = this.#dialect;
+    if (error instanceof ProtectedModeError) return this.#replies.line(`${refused} ${message}`);
     const isRefused = code === 'UNAUTHENTICATED' || code === 'PERMISSION_DENIED';
     this.#replies.line(isRefused ? refused : code === 'QUOTA_EXCEEDED' ? pastQuota : internal);
   }

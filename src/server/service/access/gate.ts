@@ -19,8 +19,12 @@ import type { Credentials } from '../../../api/wire/credentials.ts';
 import { Principal, tokenOf, unauthenticated, type Login, type PrincipalHost } from './principal.ts';
 import { Auditor } from './auditor.ts';
 import type { TokenUses } from './token-uses.ts';
+import type { ProtectedMode } from './protected-mode.ts';
 
-export interface GateSetup extends Pick<LegacySetup, 'legacyScope' | 'keepsAuthentication'> {
+export interface GateSetup extends Pick<
+  LegacySetup,
+  'legacyScope' | 'keepsAuthentication' | 'protectedMode'
+> {
   /** Receives the refusals for a limit. Default: none. */
   readonly logger?: Logger;
   readonly machine: Pick<KvStateMachine, 'access' | 'lease' | 'quotas' | 'settings' | 'chosenSettings'>;
@@ -53,6 +57,7 @@ export class Gate implements PrincipalHost {
   readonly leaseHolders: LeaseHolders;
   readonly tokenUses: TokenUses;
   readonly legacy: LegacyClients;
+  readonly protectedMode: ProtectedMode | null;
   /** The number of anonymous connections made while authentication was disabled, by address. */
   readonly #unknown = new Map<string, number>();
 
@@ -60,6 +65,7 @@ export class Gate implements PrincipalHost {
     this.refusals = new Refusals(setup.clock, setup.logger ?? silentLogger);
     this.#setup = setup;
     this.tokenUses = setup.tokenUses;
+    this.protectedMode = setup.protectedMode ?? null;
     this.legacy = new LegacyClients(setup);
     this.#verifier = new PasswordVerifier(setup.clock, setup.passwords);
     this.auditor = setup.audit
@@ -136,10 +142,20 @@ export class Gate implements PrincipalHost {
     isStale = false,
   ): void {
     const done = (refusal: KvraftError | null): void => principal.guard.run(callback, refusal);
+    if (
+      'token' in credentials &&
+      principal.isShutOut &&
+      this.protectedMode?.provesSecret(credentials.token) === true
+    ) {
+      principal.hasSecret();
+      return this.#setup.clock.defer(() => done(null));
+    }
     const answer = (login: Login | null): void => {
       principal.enter(login);
-      if (login === null) this.#recordFailure(principal, credentials);
-      done(login === null ? wrong(credentials, this.#setup.whyClosed?.(principal.protocol) ?? '') : null);
+      if (login !== null) return done(null);
+      this.#recordFailure(principal, credentials);
+      const whyClosed = this.#setup.whyClosed?.(principal.protocol) ?? '';
+      done(principal.isShutOut ? principal.refusal : wrong(credentials, whyClosed));
     };
     const accept = (login: Login): void => {
       if (!principal.isAdmittedAs(login)) return done(legacyRefusal(login));

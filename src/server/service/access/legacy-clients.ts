@@ -6,9 +6,10 @@
 import { DEFAULT_USER } from '../../../api/access-change.ts';
 import type { ChosenSettings, SettingValues } from '../../../api/settings.ts';
 import type { Clock } from '../../../base/clock.ts';
-import { isLoopback, withoutMapping } from '../../../base/loopback.ts';
+import { isLocalAddress, isLoopback, withoutMapping } from '../../../base/loopback.ts';
 import type { AccessView } from '../../../state/access/access.ts';
 import type { Peer } from './peer.ts';
+import type { ProtectedMode } from './protected-mode.ts';
 
 /** Where a server admits legacy clients. */
 export interface LegacyScope {
@@ -51,6 +52,8 @@ export interface LegacySetup {
   readonly legacyScope?: LegacyScope | undefined;
   /** See `GateSetup`. */
   readonly passwordProtocol?: string | undefined;
+  /** Absent if it is off. */
+  readonly protectedMode?: ProtectedMode | undefined;
   /** True on the servers of a secure cluster. */
   readonly keepsAuthentication?: boolean | undefined;
 }
@@ -93,10 +96,14 @@ export class LegacyClients {
 
   /** Whether a client that has not logged in is the user `default`. */
   admitsAnonymous(caller: Caller): boolean {
-    const { legacyScope, passwordProtocol = caller.protocol } = this.#setup;
+    const { legacyScope, passwordProtocol, protectedMode } = this.#setup;
     if (!this.hasAnonymous || caller.peer.isOwner === true) return false;
-    // Such a server still listens only where it did before the adoption.
-    return legacyScope === undefined ? caller.protocol === passwordProtocol : this.#covers(caller);
+    if (legacyScope !== undefined) return this.#covers(caller);
+    // Such a server still admits only the clients that it did before the adoption. The ports of a `redis.conf` screen their own.
+    if (passwordProtocol !== undefined) return caller.protocol === passwordProtocol;
+    return (
+      protectedMode === undefined || caller.peer.certificate !== null || isLocalAddress(caller.peer.address)
+    );
   }
 
   /** Whether the connection can be used at all. It lists one without TLS. */

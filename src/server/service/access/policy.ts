@@ -40,7 +40,7 @@ import type { AccessRequest } from '../requests.ts';
 import { describeOp, describeRedis } from '../../../state/machine/describe.ts';
 import type { Refused } from '../refusals.ts';
 import type { Auditor } from './auditor.ts';
-import { authenticationRequired, denied, unauthenticated, type Principal } from './principal.ts';
+import { denied, unauthenticated, type Principal } from './principal.ts';
 import type { RequestRates } from './request-rates.ts';
 
 type WriteRequest = Extract<AccessRequest, { readonly type: 'write' }>;
@@ -149,7 +149,7 @@ export class Policy {
         : null;
     }
     const permissions = principal.permissions;
-    if (permissions === null) return authenticationRequired();
+    if (permissions === null) return principal.refusal;
     principal.noteRequest();
     // The Redis port decides for each command.
     if (machine.isLoading && principal.protocol !== 'redis') return stillLoading();
@@ -165,12 +165,14 @@ export class Policy {
     return missing === null ? null : refusalOf(principal.user, missing);
   }
 
-  /** Refuses clients while the server waits for authentication. Its owner is exempt, because it creates the users. */
-  closedDenial({ peer }: Principal): KvraftError | null {
+  /**
+   * Why a client is refused although authentication is disabled: the server waits for it, or is in protected mode. Its owner is exempt,
+   * because it creates the users.
+   */
+  closedDenial(principal: Principal): KvraftError | null {
     const reason = this.#setup.whyClosed?.() ?? '';
-    return reason === '' || peer.isOwner === true
-      ? null
-      : unauthenticated(`authentication required: ${reason}`);
+    if (reason === '') return principal.isShutOut ? principal.refusal : null;
+    return principal.peer.isOwner === true ? null : unauthenticated(`authentication required: ${reason}`);
   }
 
   /** Whether an operation renews or revokes a lease whose owner cannot be checked. The caller needs a read barrier first. */

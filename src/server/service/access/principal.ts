@@ -1,4 +1,5 @@
 import { DEFAULT_USER } from '../../../api/access-change.ts';
+import { isLocalAddress } from '../../../base/loopback.ts';
 import type { Denial, Limit, Refusals, Refused } from '../refusals.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { unguarded, type Guard } from '../../../common/guard.ts';
@@ -11,6 +12,7 @@ import type { Credential, LegacyClients } from './legacy-clients.ts';
 import { isOfPassword } from './login-tokens.ts';
 import { UNKNOWN_PEER, type Peer } from './peer.ts';
 import type { TokenUses } from './token-uses.ts';
+import type { ProtectedMode } from './protected-mode.ts';
 
 /** An authenticated user and the credential used. The login is valid as long as the credential is. */
 export interface Login {
@@ -38,6 +40,8 @@ export interface PrincipalHost {
   readonly tokenUses: Pick<TokenUses, 'period' | 'note'>;
   /** True while the server refuses clients, because it waits for authentication to be enabled. */
   readonly isClosed: boolean;
+  /** Null if it is off. */
+  readonly protectedMode: ProtectedMode | null;
   /** Returns the login for the name in a certificate, or null if there is no such user. */
   byCertificate(name: string): Login | null;
   /** True if the login's credential is still valid. */
@@ -68,12 +72,36 @@ export class Principal {
   #seenPeriod = -1;
   #isCounted = false;
   #hasRequested = false;
+  /** Whether protected mode has no objection to the connection, whoever logs in on it. */
+  #isTrusted: boolean;
 
   constructor(host: PrincipalHost, peer = UNKNOWN_PEER, protocol = 'rpc') {
     this.#host = host;
     this.peer = peer;
     this.guard = peer.guard ?? unguarded;
     this.protocol = protocol;
+    this.#isTrusted =
+      host.protectedMode === null ||
+      peer.isOwner === true ||
+      peer.certificate !== null ||
+      isLocalAddress(peer.address);
+  }
+
+  /** Records that the client has the cluster secret. That counts only while authentication is disabled. */
+  hasSecret(): void {
+    this.#isTrusted = true;
+  }
+
+  /** Whether protected mode refuses this client. It admits an administrator, who has to log in to enable authentication. */
+  get isShutOut(): boolean {
+    if (this.#isTrusted || this.#host.access.isOn || this.#host.isClosed) return false;
+    return this.#current()?.mayAll('manage') !== true;
+  }
+
+  /** The error for a client that is not authenticated. */
+  get refusal(): KvraftError {
+    const mode = this.isShutOut ? this.#host.protectedMode : null;
+    return mode === null ? authenticationRequired() : new ProtectedModeError(mode.refusal);
   }
 
   /** Counts and logs a request of this client that exceeds a limit. */
@@ -137,7 +165,8 @@ export class Principal {
 
   /** The permissions to enforce, or null if authentication is disabled and everything is allowed. */
   get enforcedPermissions(): Permissions | null {
-    return this.#host.access.isOn ? (this.#current() ?? NO_PERMISSIONS) : null;
+    if (this.#host.access.isOn) return this.#current() ?? NO_PERMISSIONS;
+    return this.isShutOut ? NO_PERMISSIONS : null;
   }
 
   /** The permissions of the authenticated user, even while authentication is disabled; null if there is no such user. */
@@ -148,7 +177,7 @@ export class Principal {
   /** Whether the client is authenticated, or does not have to be. On a closed server, only its owner is. */
   get isAuthenticated(): boolean {
     if (this.#host.access.isOn) return this.#current() !== null;
-    return !this.#host.isClosed || this.peer.isOwner === true;
+    return this.#host.isClosed ? this.peer.isOwner === true : !this.isShutOut;
   }
 
   /** For filtering the results of an admitted request. The policy decides whether to admit one. */
@@ -232,8 +261,15 @@ export class Principal {
 
 export const unauthenticated = (message: string): KvraftError => new KvraftError('UNAUTHENTICATED', message);
 
-export const authenticationRequired = (): KvraftError =>
+const authenticationRequired = (): KvraftError =>
   unauthenticated('authentication required: provide a user name and password, or a token');
+
+/** Protocols that replace the message of other authentication errors pass this one on. */
+export class ProtectedModeError extends KvraftError {
+  constructor(message: string) {
+    super('UNAUTHENTICATED', message);
+  }
+}
 
 export const denied = (user: string, action: string, index?: number): KvraftError =>
   new KvraftError('PERMISSION_DENIED', `user ${JSON.stringify(user)} is not allowed to ${action}`, {

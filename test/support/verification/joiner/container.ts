@@ -90,7 +90,7 @@ function translationOf(directives: string): Translation {
     ...translate(
       directives.split(' ').map((word) => word.replace('""', '')),
       '/',
-      true,
+      { KVRAFT_PROTECTED_MODE: 'false' },
     ),
     directory: DIRECTORY,
   });
@@ -267,7 +267,7 @@ export class Container implements Machine {
       ops,
       deadlineMs,
       (outcome) => process.alive && done(outcome.ok && outcome.results[0]?.status === 'ok'),
-      service.gate.principal(),
+      service.gate.principal({ address: '127.0.0.1', certificate: null }),
     );
   }
 

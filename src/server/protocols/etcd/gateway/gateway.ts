@@ -1,4 +1,4 @@
-import { authenticationRequired, type Principal } from '../../../service/access/principal.ts';
+import type { Principal } from '../../../service/access/principal.ts';
 import type { HttpHead } from '../../../listeners/http1/http1-request.ts';
 import type { LeaderView, RequestSettings } from '../../../service/kv-service.ts';
 import { isFromOtherSite } from '../../http/http-credentials.ts';
@@ -92,7 +92,7 @@ const subprotocolToken = (headers: HttpHead['headers']): string | undefined =>
   /^Bearer, *(\S+)$/.exec(headers['sec-websocket-protocol'] ?? '')?.[1];
 
 const refusalOf = (principal: Principal | Error): Error | null =>
-  principal instanceof Error ? principal : principal.isAuthenticated ? null : authenticationRequired();
+  principal instanceof Error ? principal : principal.isAuthenticated ? null : principal.refusal;
 
 const answerFault = (reply: HttpReply, status: number, code: number, message: string): void =>
   answerJson(reply, status, { error: message, code, message });

@@ -15,6 +15,7 @@ import { foundKeyOf, keyValueOf } from '../kv/key-values.ts';
 import { MESSAGE_MARGIN_BYTES } from '../wire/grpc-messages.ts';
 import type { Draft, ValueOf } from '../wire/message.ts';
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../wire/messages/watch.ts';
+import { ProtectedModeError } from '../../../service/access/principal.ts';
 
 type CreateRequest = ValueOf<typeof WatchCreateRequest>;
 type Response = Draft<ValueOf<typeof WatchResponse>>;
@@ -158,7 +159,7 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
     if (error.code !== 'PERMISSION_DENIED' && error.code !== 'UNAUTHENTICATED') return reasonOf(error);
     const { isSilent } = this.#stream.principal;
     const code =
-      error.code === 'PERMISSION_DENIED'
+      error.code === 'PERMISSION_DENIED' || error instanceof ProtectedModeError
         ? 'PermissionDenied'
         : isSilent
           ? 'InvalidArgument'

@@ -8,7 +8,13 @@ import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { OK, RedisError, status, type Reply } from '../../../../api/redis/reply.ts';
 import { DATABASES_MAX } from '../../../../api/redis/request.ts';
 import { databaseIndex } from '../../../../state/redis/arguments.ts';
-import type { ResultOrTask, Handler, Handlers, RedisClient } from '../redis-client.ts';
+import {
+  loginError,
+  type ResultOrTask,
+  type Handler,
+  type Handlers,
+  type RedisClient,
+} from '../redis-client.ts';
 import { isDefaultOpen, logInAsDefault } from '../acl/logins.ts';
 import { admitsLogin } from '../acl/own-rules.ts';
 import { staysOpen } from '../cluster-view.ts';
@@ -16,7 +22,13 @@ import { logDenial } from '../denials.ts';
 import { admitsGuests } from '../sentinel/guests.ts';
 import { helloFields } from '../sentinel/roles.ts';
 import { SYNTAX_ERROR } from '../wire/resp-replies.ts';
-import { loginHandlers, NO_PASSWORD, sessionHandlers, WRONG_PASSWORD } from './session.ts';
+import {
+  HELLO_WITHOUT_LOGIN,
+  loginHandlers,
+  NO_PASSWORD,
+  sessionHandlers,
+  WRONG_PASSWORD,
+} from './session.ts';
 import { unsubscribeAll } from './subscribe.ts';
 import { stopTracking } from './tracking.ts';
 
@@ -79,6 +91,7 @@ function logIn(client: RedisClient, user: string | null, secret: string, succeed
       if (refusal === null) client.login = principal.login;
       if (refusal === null) return done(succeed());
       if (refusal.code !== 'UNAUTHENTICATED') return done(refusal);
+      if (principal.isShutOut) return done(refusal);
       if (!gate.access.isOn && name === DEFAULT_USER) return done(user === null ? NO_PASSWORD : succeed());
       logDenial(
         client,
@@ -143,7 +156,10 @@ export const connectionHandlers = {
   ...sessionHandlers,
   ...loginHandlers<RedisClient, ResultOrTask>({
     logIn,
-    admitsHello: (client) => !client.isGuest || admitsGuests(client.setup.cluster),
+    refuseHello({ isGuest, principal, setup }) {
+      if (!isGuest || admitsGuests(setup.cluster)) return null;
+      return principal.isShutOut ? loginError(principal.refusal) : HELLO_WITHOUT_LOGIN;
+    },
     // The id counts the server's connections.
     identify: (client) => [client.setup.cluster.version, client.isGuest ? 0 : client.id, helloFields(client)],
   }),

@@ -24,8 +24,8 @@ export interface Session {
 export interface Logins<Client, Result> {
   /** Replies with `succeed` if the password is right. `user` is null if the client has named none. */
   readonly logIn: (client: Client, user: string | null, password: string, succeed: () => Reply) => Result;
-  /** Whether the client can run HELLO without a login in it. */
-  readonly admitsHello: (client: Client) => boolean;
+  /** The error for a HELLO without a login in it, or null if the client can run that. */
+  readonly refuseHello: (client: Client) => RedisError | null;
   /** The parts of the reply to HELLO that depend on the port. */
   readonly identify: (client: Client) => [version: string, id: number, namesAndValues: readonly string[]];
 }
@@ -39,7 +39,7 @@ export const WRONG_PASSWORD = error('WRONGPASS invalid username-password pair or
 export const NO_PASSWORD = error(
   'ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?',
 );
-const HELLO_WITHOUT_LOGIN = error(
+export const HELLO_WITHOUT_LOGIN = error(
   'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> ' +
     'option can be used to authenticate the client and select the RESP protocol version at the same time',
 );
@@ -80,7 +80,7 @@ function parseHello(client: Omit<Hello, 'login'>, args: readonly string[]): Hell
 
 export const loginHandlers = <Client extends Session, Result>({
   logIn,
-  admitsHello,
+  refuseHello,
   identify,
 }: Logins<Client, Result>): Record<'auth' | 'hello', SessionHandler<Client, Result>> => ({
   auth(client, [, first = '', second, ...more]) {
@@ -98,7 +98,7 @@ export const loginHandlers = <Client extends Session, Result>({
       return map(['server', 'redis', 'version', version, 'proto', resp, 'id', id, ...more, 'modules', []]);
     };
     if (login !== null) return logIn(client, ...login, greet);
-    return admitsHello(client) ? greet() : HELLO_WITHOUT_LOGIN;
+    return refuseHello(client) ?? greet();
   },
 });
 

@@ -1,0 +1,17 @@
+/** While authentication is off, a server refuses other machines that have no credentials (docs/adr/0090-protected-mode.md). */
+
+/** The remedy for a server with a configuration file. */
+const CREATE_USERS = 'Run "kvraft user add <name> --role admin", and then "kvraft auth on" as that user';
+const TURN_OFF = 'restart it with KVRAFT_PROTECTED_MODE=false';
+
+/** Both remedies are sentences without their period. The text is ASCII on one line, so that every protocol can carry it. */
+export const protectedModeText = (setPassword = CREATE_USERS, turnOff = TURN_OFF): string =>
+  'kvraft is running in protected mode and has no password, so it accepts only clients on localhost. ' +
+  `${setPassword}, or on a trusted network, ${turnOff}.`;
+
+export interface ProtectedMode {
+  /** From `protectedModeText`. */
+  readonly refusal: string;
+  /** Whether a token proves that its client has the cluster secret. */
+  readonly provesSecret: (token: string) => boolean;
+}
