@@ -6,11 +6,19 @@ import { exitCodes } from '../../common/exit-codes.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { addClusterOptions } from '../program/options.ts';
 import { absenceExitCode } from '../../operations/admin/status-rows.ts';
-import { finishUpgrade, programOf, releaseLine, upgradeBlockers } from '../../operations/admin/upgrade.ts';
+import {
+  closingPorts,
+  finishUpgrade,
+  programOf,
+  releaseLine,
+  upgradeBlockers,
+} from '../../operations/admin/upgrade.ts';
 import { adminClientOf } from '../connection/admin.ts';
 import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { AdminClient } from '../../operations/admin/admin-client.ts';
+import { isLoopback } from '../../base/loopback.ts';
+import { protectedModeOf } from '../../server/config/protected-mode.ts';
 
 interface UpgradeOptions extends ServerOptions, ChangeOptions {
   readonly check?: true;
@@ -47,7 +55,10 @@ async function check(admin: AdminClient, reporter: Reporter): Promise<object> {
   const servers = rows.flatMap((row) => (row.up ? { id: row.id, program: programOf(row) } : []));
   for (const { id, program } of servers) reporter.info(`server ${id} runs kvraft ${program}`);
   for (const line of releaseLine(rows)) reporter.info(line);
-  const blockers = upgradeBlockers(rows, monitors);
+  const isLocal = admin.members.servers.every(({ hostname }) => isLoopback(hostname));
+  // Earlier versions reject the setting in a file, so only the variable can state the operator's choice.
+  const closing = protectedModeOf(process.env) === undefined ? closingPorts(rows, isLocal) : [];
+  const blockers = [...upgradeBlockers(rows, monitors), ...closing];
   for (const blocker of blockers) reporter.info(`blocked: ${blocker}`);
   if (blockers.length > 0) process.exitCode = servers.length > 0 ? exitCodes.failed : absenceExitCode(rows);
   else if (rows.every((row) => row.up && row.program === programVersion))

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { RELEASE, versionFor } from '../../common/releases.ts';
 import { programVersion } from '../../common/program-version.ts';
 import type { StatusRow } from './status-rows.ts';
-import { outdatedLeader, upgradeBlockers } from './upgrade.ts';
+import { closingPorts, outdatedLeader, upgradeBlockers } from './upgrade.ts';
 
 const running = (...programs: readonly string[]): StatusRow[] =>
   programs.map((program, id) => ({ id, up: true, program }) as StatusRow);
@@ -26,4 +26,20 @@ test('lag blocks an upgrade by its duration, or by its entries if the leader mea
     /^server 1 is 9.0 s behind[^,]*$/,
   );
   assert.match(blockers(), /^server 2 is 50000 log entries behind/);
+});
+
+test('the check names the ports that protected mode is going to close', () => {
+  const openPorts = [
+    { kind: 'clients', port: 8_000 },
+    { kind: 'clients', port: 6_379 },
+    { kind: 'peers', port: 9_000 },
+  ];
+  const closing = (program: string, more: object = {}, isLocal = false): string[] =>
+    closingPorts([{ id: 2, up: true, program, ...more } as StatusRow], isLocal);
+  const [clients = '', peers = ''] = closing('0.6.0', { openPorts }, true);
+  assert.match(clients, /server 2 will refuse .* 8000.* 6379 .*enable authentication.*PROTECTED_MODE=false/);
+  assert.match(peers, /port 9000 .*require a cluster secret/);
+  assert.match(closing('0.5.0').join(), /too old to report/);
+  for (const none of [closing('0.6.0'), closing('0.5.0', {}, true), closing('0.10.0', { openPorts })])
+    assert.deepEqual(none, []);
 });

@@ -6,6 +6,8 @@ import { KvraftError } from '../../common/errors.ts';
 import { stopsBefore, type Change } from '../change.ts';
 import { leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
 import type { AdminClient } from './admin-client.ts';
+import type { OpenPort } from '../../server/security/reach.ts';
+import { listed } from '../../server/status/facts.ts';
 
 /**
  * Returns one message for each problem that blocks a rolling upgrade to this version. While one server is
@@ -37,6 +39,40 @@ export function upgradeBlockers(servers: readonly StatusRow[], monitors: readonl
     if (lag !== null) blockers.push(`${name} is ${lag}: wait until it has caught up`);
   }
   return blockers;
+}
+
+const CLOSING: Readonly<Record<OpenPort['kind'], readonly [who: string, remedy: string]>> = {
+  clients: ['clients without a password', 'enable authentication'],
+  peers: ['servers without the cluster secret', 'require a cluster secret'],
+  'redis.conf': ['clients without a password, unless it has protected-mode no', 'set requirepass'],
+};
+
+/** The first release with protected mode on all ports, and the first that reports its open ports. */
+const [PROTECTED_RELEASE, OPEN_PORTS_RELEASE] = [7, 6];
+
+const isBefore = (release: number, row: { readonly program?: string }): boolean =>
+  programOf(row).localeCompare(versionFor(release), 'en', { numeric: true }) < 0;
+
+/** Returns one message for each kind of port at which an older server admits other machines, but would refuse them after its upgrade. */
+export function closingPorts(servers: readonly StatusRow[], isLocal: boolean): string[] {
+  const keep =
+    'or give each server KVRAFT_PROTECTED_MODE=false. Set that variable for this command too, or to true if no other machine needs access ' +
+    '(docs/upgrading.md#other-machines-need-credentials)';
+  return servers.flatMap((row) => {
+    if (!row.up || !isBefore(PROTECTED_RELEASE, row)) return [];
+    if (isBefore(OPEN_PORTS_RELEASE, row))
+      return isLocal
+        ? []
+        : `server ${row.id} is too old to report whether it serves other machines without credentials, which the upgrade ends: check that it has users and a cluster secret, ${keep}`;
+    return [...Map.groupBy(row.openPorts ?? [], ({ kind }) => kind)].map(([kind, ports]) => {
+      const [who, remedy] = CLOSING[kind];
+      const list = listed(
+        'port',
+        ports.map(({ port }) => port),
+      );
+      return `after its upgrade, server ${row.id} will refuse other machines on ${list} (${who}): ${remedy} first, ${keep}`;
+    });
+  });
 }
 
 const downMembers = (what: string, rows: readonly (StatusRow | MonitorRow)[]): string[] =>
