@@ -75,11 +75,12 @@ test('a development server stays closed to other machines', { skip }, async () =
   });
 });
 
-test('a cluster from plain init', { skip }, async () => {
+test('a cluster from plain init, which was open to other machines', { skip }, async () => {
   await using site = new Site('10.0.0.1');
   await boot(site);
   await withLogs(site, async () => {
-    await site.run(`mkdir plain; cd plain; kvraft init ${HOSTS.join(' ')}`);
+    await site.run(`mkdir plain; cd plain; kvraft init ${HOSTS.join(' ')}
+      sed -i '1a "protectedMode": false,' config.json`);
     for (const [id, host] of HOSTS.entries())
       await site.run(`tar -cC plain . | ssh ${host} sudo kvraft install - --id ${id}`);
     await site.run('kvraft put early kept; kvraft upgrade --finish', 'plain');

@@ -188,12 +188,29 @@ test('commands in the container run as the server does', { skip }, async () => {
   assert.equal(succeeded(await (await docker.run(IMAGE, ...ping)).main.ended()), 'PONG\n');
 });
 
-test('any user can run a server without a volume or a password, for other containers', { skip }, async () => {
-  await using docker = new Docker(store);
-  const server = await serve(docker, ['--user=1000650000', '--read-only', '--cap-drop=ALL', IMAGE]);
-  assert.equal(await docker.line(`docker run ${IMAGE} valkey-cli -h redis incr visits`), '1\n');
-  await sh(server, 'kvraft status');
-});
+test(
+  'any user can run a server without a volume or a password, and open it to other containers',
+  { skip },
+  async () => {
+    await using docker = new Docker(store);
+    for (const [variable, reply] of [
+      ['UNRELATED=1', /^DENIED/],
+      ['KVRAFT_PROTECTED_MODE=false', /^1\n$/],
+      ['ALLOW_EMPTY_PASSWORD=yes', /^1\n$/],
+    ] as const) {
+      const server = await serve(docker, [
+        '--user=1000650000',
+        '--read-only',
+        '--cap-drop=ALL',
+        `--env=${variable}`,
+        IMAGE,
+      ]);
+      assert.match(await docker.line(`docker run ${IMAGE} valkey-cli -h redis incr visits`), reply);
+      await sh(server, 'kvraft status');
+      await docker.stop('redis');
+    }
+  },
+);
 
 test('a signal stops a server that is still starting', { skip }, async () => {
   await using docker = new Docker(store);
@@ -282,7 +299,7 @@ test('grep takes \\d for a digit, as in the Alpine images', { skip }, async () =
 
 test("redis-cli has the option -t and Valkey's URIs", { skip }, async () => {
   await using docker = new Docker(store);
-  const server = await serve(docker, [IMAGE]);
+  const server = await serve(docker, [IMAGE, '--protected-mode', 'no']);
   const client = await docker.run('--name=client', IMAGE, 'sleep', 'infinity');
   await client.until('runs', async () => (await client.exec(['true'])).code === 0);
   assert.equal(await sh(client, 'redis-cli -t 5 -h redis -n 1 set option -t'), 'OK\n');

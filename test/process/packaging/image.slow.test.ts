@@ -25,6 +25,8 @@ const manual = blocks('sh', 'docs/deploying.md', 'docs/production.md');
 const block = (text: string): string => manual.find((each) => each.includes(text)) ?? assert.fail(text);
 const lines = (text: string): string[] => block(text).replaceAll('\\\n', '').trim().split('\n');
 
+const OPEN = '--env=KVRAFT_PROTECTED_MODE=false';
+
 let store: ImageStore;
 
 before(async () => {
@@ -68,9 +70,8 @@ test('one command starts a durable server for all protocols', { skip }, async ()
   await using docker = new Docker(store);
   const start = async (...command: string[]): Promise<Container> => {
     const options = '-v data:/var/lib/kvraft -p 16379:6379 -p 12379:2379 -p 18100:8100 -p 18000:8000';
-    const container = await docker.run(...options.split(' '), 'kvraft', ...command);
+    const container = await docker.run(...options.split(' '), OPEN, 'kvraft', ...command);
     await container.healthy();
-    await container.logs(/NO PASSWORD IS SET/);
     return container;
   };
   const first = await start();
@@ -98,6 +99,14 @@ test('one command starts a durable server for all protocols', { skip }, async ()
   assert.match(String(await starting.stop('SIGTERM')), /^(?:0|143)$/, starting.log);
 });
 
+test('without a password, a healthy server refuses clients at its published ports', { skip }, async () => {
+  await using docker = new Docker(store);
+  const server = await docker.run('-p', '6379:6379', 'kvraft');
+  await server.healthy();
+  await kvraft(server, 'put', 'greeting', 'hello');
+  assert.match(await docker.shell(`${redisCli()} flushall`), /^DENIED.*KVRAFT_PASSWORD/);
+});
+
 test('a single server has a password, and is restored from a continuous backup', { skip }, async () => {
   await using docker = new Docker(store);
   const [run = '', put = ''] = lines('--name kvraft');
@@ -113,7 +122,7 @@ test('a single server has a password, and is restored from a continuous backup',
   assert.match(await redis('incr visits'), /^NOAUTH/);
   assert.equal(await redis('-a change-me incr visits'), '1\n');
   assert.equal(await docker.shell('curl -su default:change-me localhost:8100/v1/keys/greeting'), 'hello');
-  assert.doesNotMatch(server.log, /NO PASSWORD|change-me/);
+  assert.doesNotMatch(server.log, /change-me/);
   await server.logs(/port 9000 for servers with the cluster secret/);
 
   await docker.line(backUp);
@@ -156,7 +165,7 @@ test('a server that cannot set its password stays closed', { skip }, async () =>
   assert.equal(await server.isHealthy(), false);
 });
 
-test('a server with a configuration warns that its password protects nothing', { skip }, async () => {
+test('a server with a configuration warns that it ignores its password', { skip }, async () => {
   await using docker = new Docker(store);
   const servers = [{ Id: 0, ClientPort: 8_000, LogPort: 9_000 }];
   writeFileSync(join(docker.directory, 'config.json'), JSON.stringify({ servers }));
