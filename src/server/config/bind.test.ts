@@ -42,3 +42,20 @@ test('a monitor on another host makes servers listen on all interfaces', () => {
   assert.equal(binds(at('localhost'), rest({ hostname: 'localhost' })), 'localhost');
   assert.equal(binds(at('localhost'), rest({ hostname: '10.0.0.20' })), '*');
 });
+
+test('a new cluster waits for all its servers, unless they are on one machine or it is told not to', () => {
+  const waits = (hostnames: readonly string[], rest: Partial<ConfigInput> = {}): boolean => {
+    const servers = at(...hostnames).map((entry, id) => ({
+      id,
+      clientPort: 1 + id,
+      logPort: 11 + id,
+      ...entry,
+    }));
+    return (
+      parseConfig(JSON.stringify({ servers, ...rest }), 'config.json').replica.foundingWaitMs === Infinity
+    );
+  };
+  assert.equal(waits(['kv-0', 'kv-1', 'kv-2']), true);
+  assert.equal(waits(['kv-0', 'kv-1', 'kv-2'], { founding: 'majority' }), false);
+  assert.equal(waits(['localhost', '127.0.0.2', '::1']), false);
+});

@@ -36,3 +36,10 @@ export function resolveHost({ hostname, bind }: HostEntry, all: readonly HostEnt
     bind: host === '' || host === '*' ? null : host,
   };
 }
+
+/**
+ * The default of `founding`. Machines lose their disks independently, and a majority of empty servers would then form a second cluster. On
+ * one machine, programs start servers one by one, and expect a response once a majority is up.
+ */
+export const defaultFounding = (all: readonly HostEntry[]): 'majority' | 'all' =>
+  all.every(({ hostname }) => hostname === '' || isLoopback(hostname)) ? 'majority' : 'all';

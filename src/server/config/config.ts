@@ -9,7 +9,7 @@ import type { PrimaryBackupTimings } from '../../replication/replica/open/open-p
 import { defaultReplicaOptions, type ReplicaOptions } from '../../replication/replica/options.ts';
 import { textDialectNames, type TextDialectName } from '../protocols/text/wire/text-dialects.ts';
 import { parseAnnouncements, type Announcement } from './announce.ts';
-import { parseHost, resolveHost, type HostEntry, type HostConfig } from './bind.ts';
+import { defaultFounding, parseHost, resolveHost, type HostEntry, type HostConfig } from './bind.ts';
 import { ConfigFields, Variables, type Environment } from './fields.ts';
 import { parseConfigJson } from './json.ts';
 import { parseMonitors, type MonitorConfig } from './monitors.ts';
@@ -133,12 +133,14 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     .map((fields) => parseServer(fields, dialect, bind, serverPorts));
   const monitors = parseMonitors(top, settings.engine, bind);
   const entries = [...servers, ...monitors];
+  const founding = explicit.founding ?? defaultFounding(entries);
   const replicable = Object.entries(explicit).filter(([name]) => name in FILE_SETTINGS);
   const config: ClusterConfig = {
     ...settings,
     file: resolve(file),
     path,
     dialect,
+    founding,
     servers: servers.map((server) => ({
       ...server,
       ...resolveHost(server, entries),
@@ -156,7 +158,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     redisAnnounce: parseAnnouncements(top, 'redisAnnounce', settings.redisAnnounce),
     sentinelAnnounce: parseAnnouncements(top, 'sentinelAnnounce', settings.sentinelAnnounce),
     memory,
-    replica: replicaOptions(settings, explicit),
+    replica: replicaOptions({ ...settings, founding }, explicit),
     secret: parseSecret(top, explicit),
     audit: settings.auditLog && auditConfig(settings.auditLog, dirname(file)),
     explicit,

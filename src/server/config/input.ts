@@ -97,7 +97,7 @@ export interface ConfigInput {
   /**
    * Which servers must be in contact to bootstrap a new cluster: `all`, or a `majority` after waiting five
    * seconds for the rest. With `all`, servers that have lost their data can never bootstrap a second cluster
-   * next to the existing one.
+   * next to the existing one. Default: `all`, unless all servers are on localhost.
    */
   readonly founding?: 'majority' | 'all';
   /** Whether the cluster finishes an upgrade automatically or waits for `kvraft upgrade --finish`. */

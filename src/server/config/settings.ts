@@ -134,8 +134,8 @@ export const CLUSTER_SETTINGS = {
   auditLog: inherited(2, type.optional(readAuditLog), 'See [Audit log](security.md#audit-log).'),
   founding: inherited(
     1,
-    type.choice(['majority', 'all'], 'majority'),
-    'Whether a `majority` or only `all` servers can [form a new cluster](recovery.md#a-second-cluster-has-formed).',
+    type.choice(['majority', 'all'], 'all'),
+    'Whether a `majority` or only `all` servers can [form a new cluster](recovery.md#a-second-cluster-has-formed). If all are on localhost, the default is `majority`.',
   ),
   finishUpgrade: shared(
     2,

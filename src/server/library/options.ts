@@ -4,7 +4,7 @@ import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../base/logger.ts';
 import { defaultReplicaOptions, type ReplicaOptions } from '../../replication/replica/options.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
-import { parseHost, resolveHost } from '../config/bind.ts';
+import { defaultFounding, parseHost, resolveHost } from '../config/bind.ts';
 import { ConfigFields } from '../config/fields.ts';
 import { PORT_MAX } from '../config/listeners.ts';
 import { parseSecret, type SecretConfig } from '../config/secret.ts';
@@ -74,6 +74,11 @@ export interface OpenReplicaOptions<Result> {
   readonly clusterSecretRequired?: boolean;
   /** Set to `false` to accept replicas on other machines without a secret or TLS. `KVRAFT_PROTECTED_MODE` sets the default, which is `true`. */
   readonly protectedMode?: boolean;
+  /**
+   * Whether the first start needs `all` replicas, or a `majority` after five seconds, with which replicas that have lost their data can
+   * form a second cluster. Default: `all`, unless all replicas are on localhost.
+   */
+  readonly founding?: 'majority' | 'all';
 }
 
 export interface Member extends Address {
@@ -124,8 +129,10 @@ export function parseOptions(options: object): ReplicaConfig {
   const rebuild = top.flag('rebuild') ?? false;
   const requestTimeoutMs = top.integer('requestTimeoutMs', 1, 3_600_000) ?? REQUEST_TIMEOUT_MS;
   const { electionTimeoutMs, heartbeatIntervalMs } = defaultReplicaOptions;
+  const founding = top.choice('founding', ['majority', 'all']) ?? defaultFounding(entries);
   const replica = {
     ...defaultReplicaOptions,
+    ...(founding === 'all' && { foundingWaitMs: Infinity }),
     electionTimeoutMs:
       top.integer('electionTimeoutMs', 4 * heartbeatIntervalMs, 600_000) ?? electionTimeoutMs,
     logBytesMax: top.integer('logBytesMax', MIB, 16_384 * MIB) ?? LOG_BYTES_MAX,
