@@ -22,7 +22,7 @@ function greet(error: Error): unknown[] {
     onAdmin: null,
     onException: (exception) => caught.push(exception),
     secret: null,
-    protectedMode: true,
+    protectedMode: false,
     onBlocked: () => undefined,
     onPeer: () => assert.fail('the peer is not admitted'),
   });
