@@ -7,7 +7,7 @@ import { readConfig } from '../../server/config/config.ts';
 import { clientFiles } from '../../server/config/security.ts';
 import { CLIENT_TLS, refusalIn } from '../../operations/admin/refusals.ts';
 import { environmentFor } from '../connection/contexts.ts';
-import { findCredentials } from '../connection/credentials.ts';
+import { findLogin } from '../connection/login.ts';
 import { findConfig } from '../connection/contexts.ts';
 import { refuseItself, type Identity } from '../../migration/etcd/ends.ts';
 import { EtcdClient, type EtcdConnection } from '../../migration/etcd/etcd-client.ts';
@@ -104,7 +104,7 @@ async function kvraftConnection(
   }
   const endpoints = endpointsOf(named ?? ports.join(','), config?.tls != null || ca !== undefined);
   const servers = endpoints.map((endpoint) => endpoint.replace(/^https?:\/\//, ''));
-  const credentials = await findCredentials(servers, environment);
+  const credentials = await findLogin(servers, options);
   return {
     endpoints,
     tls: tlsFiles({ ca, cert, key }),
