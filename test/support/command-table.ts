@@ -71,7 +71,7 @@ export const invocations: readonly Invocation[] = [
   client('restore', '{volume}/backup --prefix k --into old/k --dry-run'),
   client('import redis', 'redis://{otherRedis} --delete-others', { since: 3 }),
   on('etcd')('import etcd', '{otherEtcd} --once'),
-  on('etcd')('export', 'etcd {otherEtcd} --overwrite --prefix loaded/'),
+  on('etcd')('export', 'etcd {otherEtcd} --overwrite --allow-open --prefix loaded/'),
 
   client('role set', 'reader --read k', since2),
   client('role set', 'saver --backup', { since: 4 }),

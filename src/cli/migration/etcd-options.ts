@@ -23,5 +23,6 @@ export const etcdOptions = (): Option[] => [
 
 export const etcdExportOptions = (): Option[] => [
   new Option('--from <host:port,…>', 'EtcdPorts of this cluster (default: from the configuration)'),
+  new Option('--allow-open', 'export although etcd needs no credentials, and this cluster does'),
   ...etcdOptions(),
 ];

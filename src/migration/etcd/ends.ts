@@ -65,19 +65,9 @@ async function identityOf(client: EtcdClient, { diagnose, reporter }: Probing): 
 
 export const because = (fault: string | null): string => (fault === null ? '' : ` (${fault})`);
 
-/** Warns if clients need credentials or a certificate for the source, but not for the target. */
-export async function warnIfOpen(
-  { source, target }: Ends,
-  from: string,
-  to: string,
-  remedy: string,
-  reporter: Reporter,
-): Promise<void> {
-  if ((await isProtected(source)) && !(await isProtected(target)))
-    reporter.warn(
-      `${from} requires authentication, but ${to} does not, so any client can read and write the copy: ${remedy}`,
-    );
-}
+/** Whether clients need credentials or a certificate for the source, but not for the target. */
+export const losesProtection = async ({ source, target }: Ends): Promise<boolean> =>
+  (await isProtected(source)) && !(await isProtected(target));
 
 async function isProtected(client: EtcdClient): Promise<boolean> {
   const { tls, login } = client.connection;

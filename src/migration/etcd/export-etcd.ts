@@ -18,7 +18,7 @@ import {
   writeAccess,
   type EtcdAccess,
 } from './access-copy.ts';
-import { warnIfOpen, type Ends } from './ends.ts';
+import { losesProtection, type Ends } from './ends.ts';
 import type { EtcdClient } from './etcd-client.ts';
 import { KeyExport } from './key-export.ts';
 import { requireAccess, requireQuorum, requireRead, requireWrite } from './preconditions.ts';
@@ -26,8 +26,13 @@ import { requireAccess, requireQuorum, requireRead, requireWrite } from './preco
 export interface EtcdExportOptions {
   readonly prefix?: string;
   readonly overwrite?: true;
+  readonly allowOpen?: true;
   readonly users: boolean;
 }
+
+const OPEN =
+  'this cluster requires authentication, but etcd does not, so any client could read and write the copy: ' +
+  'enable it in etcd and pass --etcd-user root, or add --allow-open';
 
 export const RETRY_ADVICE = 'run the export again with --overwrite';
 
@@ -43,6 +48,7 @@ export async function exportEtcd(
   if (!options.overwrite) await refuseKeys(target, prefix);
   await requireWrite(target, prefix);
   await requireQuorum(source);
+  if (!options.allowOpen && (await losesProtection(ends))) throw invalid(OPEN);
   await using state = await SavedState.create(prefix);
   await download(source, state, signal);
   const keys = new KeyExport(ends, state, { prefix, signal });
@@ -53,13 +59,6 @@ export async function exportEtcd(
     const existing = await requireAccess(target);
     if (!options.overwrite) refuseNames(existing, access);
   }
-  await warnIfOpen(
-    ends,
-    'this cluster',
-    'etcd',
-    'set the passwords with etcdctl user passwd <name>, then run etcdctl auth enable',
-    reporter,
-  );
 
   const progress = reporter.progress('exporting', 'keys');
   const write = async (): Promise<Written> => {

@@ -5,7 +5,7 @@ import { limits } from '../../common/limits.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { KeyNames } from '../key-names.ts';
 import { accessForKvraft, readAccess, writeAccess } from './access-copy.ts';
-import { because, warnIfOpen, type Ends, type Identity } from './ends.ts';
+import { because, losesProtection, type Ends, type Identity } from './ends.ts';
 import { unlessRefused, type EtcdClient } from './etcd-client.ts';
 import { EtcdCopy } from './etcd-copy.ts';
 import { Follower } from './follower.ts';
@@ -45,13 +45,11 @@ export async function importEtcd(
     const { users, roles } = await requireAccess(source);
     if (users.size + roles.size > 0) await requireAccess(target);
   }
-  await warnIfOpen(
-    ends,
-    'etcd',
-    'this cluster',
-    'set the passwords with kvraft user password <name>, then run kvraft auth on',
-    reporter,
-  );
+  if (await losesProtection(ends))
+    reporter.warn(
+      'etcd requires authentication, but this cluster does not, so its clients can read and write the copy: ' +
+        'set the passwords with kvraft user password <name>, then run kvraft auth on',
+    );
   const notes = new ImportNotes(target, etcd.clusterId, prefix);
   const before = await noteBefore(source, notes, reporter);
   const copy = new EtcdCopy(ends, { prefix, existing, deletesOthers, before, follows });
