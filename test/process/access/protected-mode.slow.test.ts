@@ -10,6 +10,7 @@ import { Authority } from '../../support/common/tls/authority.ts';
 import { Network, whyNoNamespaces } from '../../support/namespaces.ts';
 import { until } from '../../support/processes.ts';
 import { KVRAFT, launch, newDirectory, type Started } from '../../support/redis-service.ts';
+import { RELEASE_6, releasedBuild, whyNotBuildable } from '../../support/released.ts';
 import { root } from '../../support/root.ts';
 import type { Attempt } from '../../support/stranger.ts';
 
@@ -233,6 +234,26 @@ test('adoption does not open a cluster that protected mode has closed', { skip }
   const installed = readFileSync(join(site.directory, 'kvraft-cluster', 'server-0', 'config.json'), 'utf8');
   assert.match(installed, /"addresses": ?\["localhost"\]/);
 });
+
+test(
+  'upgrade --check names an open server of 0.6.0, which the variable keeps open',
+  { skip: skip || whyNotBuildable(RELEASE_6) },
+  async (t) => {
+    const site = new Site(t);
+    site.write('config.json', { servers: [EVERY_PORT] });
+    const earlier = join(await releasedBuild(RELEASE_6), 'bin', 'kvraft.js');
+    const server = await site.start(`${OFF} ${process.execPath} ${earlier} server 0`);
+    await site.eventually('kvraft put k v');
+    assert.match(
+      await site.run('! kvraft upgrade --check 2>&1'),
+      /blocked: .*server 0 will refuse .* 8000.*enable authentication.*\nblocked: .* 9000.*cluster secret/,
+    );
+    assert.match(await site.run(`${OFF} kvraft upgrade --check 2>&1`), /^ready/m);
+    await server.stop();
+    await site.start(`${OFF} kvraft server 0`);
+    await site.eventually('kvraft get k', STRANGER);
+  },
+);
 
 test('the local cluster of npm start cannot be reached', { skip }, async (t) => {
   const site = new Site(t);

@@ -192,6 +192,9 @@ test('init writes a readable configuration and overwrites it only with --force',
   kvraft server 0   # on kv-0.example
   kvraft server 1   # on kv-1.example
 The cluster starts once all of them are running.
+Commands with both files can use it at once. Other clients must be on localhost until you create users:
+  echo "$PASSWORD" | kvraft user add admin --role admin
+  KVRAFT_USER=admin KVRAFT_PASSWORD="$PASSWORD" kvraft auth on
 `,
   );
   const text = readFileSync(file, 'utf8');

@@ -168,6 +168,7 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
     const others = {
       ...{
         httpHosts: ['kv.example'],
+        protectedMode: false,
         publicMetrics: true,
         publicSentinel: true,
         leaseReads: true,
@@ -341,6 +342,19 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
       },
       { ports: [{ port: 'log' }], from: [podsOf('db')] },
     ]);
+  });
+
+  test('opens only the metrics to a Prometheus that has no login', async () => {
+    const serviceMonitor = { enabled: true };
+    for (const [values, isPublic] of [
+      [{}, false],
+      [{ serviceMonitor }, true],
+      [{ serviceMonitor, auth }, false],
+      [{ serviceMonitor, config: { publicMetrics: false } }, false],
+    ] as const) {
+      const { protectedMode, publicMetrics } = await configOf(values);
+      assert.deepEqual([protectedMode, publicMetrics], [true, isPublic]);
+    }
   });
 
   test('gives Prometheus its credentials, and uses TLS once every server has it', async () => {
