@@ -170,3 +170,10 @@ test('a joining server gets durations as numbers, and the settings from variable
   const config = parseConfig(JSON.stringify({ servers, HistoryMsMax: '2h' }), 'config.json', { environment });
   assert.deepEqual(sharedSettings(config, RELEASE), { historyMsMax: 7_200_000, keyBytesMax: 300 });
 });
+
+test('a joining server gets protectedMode only from cluster version 7 on', () => {
+  const environment = { KVRAFT_PROTECTED_MODE: 'false' };
+  const config = parseConfig(JSON.stringify({ servers }), 'config.json', { environment });
+  assert.deepEqual(sharedSettings(config, 6), {});
+  assert.deepEqual(sharedSettings(config, 7), { protectedMode: false });
+});

@@ -14,7 +14,9 @@ export function sharedSettings(
   const sent = CONFIG_SETTINGS.filter(([name, row]) => {
     if (row.scope === 'machine' || !(name in explicit)) return false;
     // The joining server may be as old as the cluster version. It would refuse a newer setting, although it behaves like its default.
-    return row.release <= clusterRelease || !isDeepStrictEqual(explicit[name], row.default);
+    if (row.release <= clusterRelease) return true;
+    // Such a server has no protected mode, and the upgrade asks operators to set this while it still runs.
+    return name !== 'protectedMode' && !isDeepStrictEqual(explicit[name], row.default);
   });
   return {
     ...Object.fromEntries(sent.map(([name]) => [name, explicit[name]])),
