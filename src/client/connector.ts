@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../base/clock.ts';
-import { KvraftError } from '../common/errors.ts';
+import { KvraftError, ProtectedModeError } from '../common/errors.ts';
 import type { Prng } from '../base/prng.ts';
 import type { RpcWelcome } from '../api/rpc/rpc-handshake.ts';
 import type { ServerAddress } from './address.ts';
@@ -95,6 +95,10 @@ export class Connector implements LinkHandler {
   // LinkHandler callbacks.
 
   welcomed(link: Link, welcome: RpcWelcome): void {
+    link.whenAdmitted(() => this.#admitted(link, welcome));
+  }
+
+  #admitted(link: Link, welcome: RpcWelcome): void {
     if (this.#isClosed) return;
     const { clusterId, leaderId, serverId } = welcome;
     this.keyBytesMax = welcome.keyBytesMax;
@@ -216,6 +220,6 @@ export class Connector implements LinkHandler {
   }
 }
 
-/** An authentication failure applies to the whole cluster, because all servers share the same users. */
+/** An authentication failure applies to the whole cluster, because all servers share the same users. Protected mode depends on the machine. */
 const isRejection = (error: KvraftError): error is FinalError =>
-  !error.retryable && error.code === 'UNAUTHENTICATED';
+  !error.retryable && error.code === 'UNAUTHENTICATED' && !(error instanceof ProtectedModeError);

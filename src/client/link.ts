@@ -1,7 +1,14 @@
 import { PendingRequests, type LinkReply, type PendingRequest } from './pending-requests.ts';
 import { assert } from '../base/assert.ts';
 import type { Clock } from '../base/clock.ts';
-import { errorCodes, KvraftError, messageOf, decoded, type ErrorCode } from '../common/errors.ts';
+import {
+  errorCodes,
+  KvraftError,
+  messageOf,
+  decoded,
+  ProtectedModeError,
+  type ErrorCode,
+} from '../common/errors.ts';
 import type { Fields } from '../common/fields.ts';
 import { FrameDecoder } from '../common/frame.ts';
 import { tlsFault } from '../common/tls/tls-faults.ts';
@@ -71,6 +78,8 @@ export class Link {
   #isClosed = false;
   /** The number of ranges and backups that depend on this connection. */
   #holds = 0;
+  /** True from a welcome in which protected mode asks for a login, until the server is known to serve this connection. */
+  #isShutOut = false;
   #isRetiring = false;
   #retiredTicks = 0;
   /** Null if the client has no credentials or the server does not support login. */
@@ -113,6 +122,21 @@ export class Link {
     return this.#pending.count === 0;
   }
 
+  /**
+   * Calls `done` if protected mode lets this connection pass, at once if the welcome has not objected. Otherwise it closes the connection
+   * with the server's refusal. Only a request gets that, because any user can log in, but only an administrator is served.
+   */
+  whenAdmitted(done: () => void): void {
+    if (!this.#isShutOut) return done();
+    this.send({ type: 'describe' }, parseReply.describe, (reply) => {
+      if (reply.kind === 'lost') return;
+      if (reply.kind === 'error' && (reply.error instanceof ProtectedModeError || reply.error.retryable))
+        return this.close(reply.error);
+      this.#isShutOut = false;
+      done();
+    });
+  }
+
   /** Sends a request and returns its ID for `cancel`. `done` is called once, asynchronously. */
   send<T>(request: RpcRequest, parse: (fields: Fields) => T, done: (reply: LinkReply<T>) => void): number {
     if (this.#isClosed) {
@@ -143,7 +167,8 @@ export class Link {
       const message = `${this.#name} runs a version of kvraft that is too old for this request: upgrade all servers, and then run kvraft upgrade --finish`;
       return { kind: 'error', error: new KvraftError('UNSUPPORTED_VERSION', message, { cause: error }) };
     }
-    if (error.code !== 'UNAUTHENTICATED' || this.#login === null) return { kind: 'error', error };
+    if (error.code !== 'UNAUTHENTICATED' || this.#login === null || error instanceof ProtectedModeError)
+      return { kind: 'error', error };
     this.#login.begin(() => undefined);
     return { kind: 'error', error: retryable(error) };
   }
@@ -272,6 +297,7 @@ export class Link {
     } else {
       const { welcome } = answer;
       this.#welcome = welcome;
+      this.#isShutOut = (welcome.features & SHUT_OUT) !== 0;
       this.#liveness = new Liveness(welcome.leaderId !== null);
       const { name } = this.#options;
       if (name !== undefined && (welcome.features & feature.clientNames) !== 0)
@@ -286,7 +312,7 @@ export class Link {
   #loginTo({ features }: RpcWelcome): Login | null {
     const { credentials } = this.#options;
     if (credentials === null || (features & feature.login) === 0) return null;
-    if (credentials.isOfSecret === true && (features & SHUT_OUT) === 0) return null;
+    if (credentials.isOfSecret === true && !this.#isShutOut) return null;
     return new Login(credentials, {
       ask: (request, pending) => this.#ask(request, pending),
       close: (error) => this.close(error),
@@ -316,6 +342,7 @@ export class Link {
   }
 
   #errorOf({ code, message, ...options }: RpcError): KvraftError {
+    if (code === 'UNAUTHENTICATED' && this.#isShutOut) return new ProtectedModeError(message);
     return new KvraftError(known(code), message, options);
   }
 

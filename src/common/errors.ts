@@ -75,6 +75,13 @@ export class KvraftError extends Error {
   }
 }
 
+/** The refusal of one server in protected mode. Its message names the remedy, so protocols pass it on instead of their own. */
+export class ProtectedModeError extends KvraftError {
+  constructor(message: string) {
+    super('UNAUTHENTICATED', message);
+  }
+}
+
 /** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {
   // When all addresses of a host fail, Node throws an AggregateError with an empty message.

@@ -193,6 +193,33 @@ test(
   },
 );
 
+test("a client on a follower's localhost keeps a connection that serves it", { skip }, async (t) => {
+  const site = new Site(t, SECOND);
+  const hosts = [SERVER, SECOND];
+  await site.run(`kvraft init ${hosts.join(' ')}`);
+  await Promise.all(hosts.map((host, id) => site.start(`kvraft server ${id}`, undefined, host)));
+  await site.run(
+    `kvraft status --wait; echo pw | kvraft user add shop; mkdir node_modules; ln -s ${LIBRARY} node_modules/kvraft`,
+  );
+  site.write(
+    'client.mjs',
+    `import { connect } from 'kvraft';
+    import { setTimeout as sleep } from 'node:timers/promises';
+    for (const login of [{}, { user: 'shop', password: 'pw' }]) {
+      await using client = await connect({ servers: 'localhost:8000', ...login });
+      for (let count = 0; count < 10; count++) await Promise.all([client.put('k', 'v'), client.get('k'), sleep(100)]);
+    }`,
+  );
+  // One of the two is the follower. Administrative requests must reach the leader itself.
+  for (const host of hosts) {
+    await site.run(`${process.execPath} client.mjs`, host);
+    await site.run(
+      'KVRAFT_CLUSTER_SECRET_FILE=cluster-secret kvraft upgrade --finish --yes --servers localhost:8000',
+      host,
+    );
+  }
+});
+
 test('servers and monitors without a secret refuse each other until they get one', { skip }, async (t) => {
   const site = new Site(t, SECOND);
   site.write('config.json', {

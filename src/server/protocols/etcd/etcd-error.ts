@@ -1,6 +1,5 @@
 /** etcd's errors. Its clients compare both the codes and the texts. */
-import type { ErrorCode, KvraftError } from '../../../common/errors.ts';
-import { ProtectedModeError } from '../../service/access/principal.ts';
+import { ProtectedModeError, type ErrorCode, type KvraftError } from '../../../common/errors.ts';
 
 /** The status codes of gRPC. */
 export const grpcCode = {

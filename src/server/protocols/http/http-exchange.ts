@@ -1,10 +1,16 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import { CLIENT_NAME_RULE, isClientName } from '../../../common/client-name.ts';
-import { invalid, KvraftError, messageOf, type ErrorCode } from '../../../common/errors.ts';
+import {
+  ProtectedModeError,
+  invalid,
+  KvraftError,
+  messageOf,
+  type ErrorCode,
+} from '../../../common/errors.ts';
 import { parseJson } from '../../../common/json.ts';
 import { Oversized, RateExceeded } from '../../service/kv-service.ts';
-import { ProtectedModeError, type Principal } from '../../service/access/principal.ts';
+import type { Principal } from '../../service/access/principal.ts';
 import { errorBody } from '../../listeners/http1/error-body.ts';
 import { bodyBytesOf, type Http1Request } from '../../listeners/http1/http1-request.ts';
 import { BodyBuffer } from '../../../api/wire/body-buffer.ts';

@@ -1,9 +1,8 @@
-import { KvraftError } from '../../../common/errors.ts';
+import { ProtectedModeError, KvraftError } from '../../../common/errors.ts';
 import type { OpStatus } from '../../../api/replies.ts';
 import type { MemcachedRequest } from './wire/memcached-requests.ts';
 import type { WriteResult } from '../../service/kv-service.ts';
 import type { Stat } from './memcached-stats.ts';
-import { ProtectedModeError } from '../../service/access/principal.ts';
 
 const pastQuota = 'SERVER_ERROR quota exceeded';
 /** The replies that classic and meta commands have in common. */

@@ -1,10 +1,10 @@
 import { assert } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { ProtectedModeError, KvraftError } from '../../../common/errors.ts';
 import type { OpStatus } from '../../../api/replies.ts';
 import type { AfterAnswer, Plan, RequestHandler } from '../../listeners/request-handler.ts';
 import type { Gate } from '../../service/access/gate.ts';
-import { ProtectedModeError, type Principal } from '../../service/access/principal.ts';
+import type { Principal } from '../../service/access/principal.ts';
 import type { ReadOutcome, ReadRecord, WriteResult, WriteOp } from '../../service/kv-service.ts';
 import type { Credentials } from '../../../api/wire/credentials.ts';
 import { overtaken } from './memcached-answers.ts';

@@ -2,14 +2,14 @@
 import { DEFAULT_USER } from '../../../api/access-change.ts';
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
 import { asClientName } from '../../../common/client-name.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { ProtectedModeError, KvraftError } from '../../../common/errors.ts';
 import type { CommandRow } from '../../../state/redis/command.ts';
 import type { PortCommandName } from '../../../state/redis/port-commands.ts';
 import { CHANNEL, PATTERN, SHARD_CHANNEL, type TopicKind } from '../../../state/redis/pubsub.ts';
 import { encodeReply, type RedisError, type Reply, type RespVersion } from '../../../api/redis/reply.ts';
 import type { WatchedKey } from '../../../api/redis/request.ts';
 import type { RequestListenerOptions } from '../../listeners/request-connection.ts';
-import { ProtectedModeError, type Login, type Principal } from '../../service/access/principal.ts';
+import type { Login, Principal } from '../../service/access/principal.ts';
 import {
   endpoint,
   type CommandStatistics,

@@ -1,5 +1,5 @@
 import { assert } from '../../../base/assert.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { ProtectedModeError, KvraftError } from '../../../common/errors.ts';
 import type { ConnectionStream } from '../../listeners/client-connection.ts';
 import type { Redirects, TextRoute } from '../../listeners/redirects.ts';
 import { RequestConnection, type RequestConnectionSetup } from '../../listeners/request-connection.ts';
@@ -22,7 +22,6 @@ import type {
   TextReadRequest,
   TextWriteRequest,
 } from './wire/text-requests.ts';
-import { ProtectedModeError } from '../../service/access/principal.ts';
 
 const MS_PER_S = 1_000;
 

@@ -1,7 +1,7 @@
 import { DEFAULT_USER } from '../../../api/access-change.ts';
 import { isLocalAddress } from '../../../base/loopback.ts';
 import type { Denial, Limit, Refusals, Refused } from '../refusals.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { KvraftError, ProtectedModeError } from '../../../common/errors.ts';
 import { unguarded, type Guard } from '../../../common/guard.ts';
 import type { PasswordHash } from '../../../common/password-hash.ts';
 import type { AccessView } from '../../../state/access/access.ts';
@@ -263,13 +263,6 @@ export const unauthenticated = (message: string): KvraftError => new KvraftError
 
 const authenticationRequired = (): KvraftError =>
   unauthenticated('authentication required: provide a user name and password, or a token');
-
-/** Protocols that replace the message of other authentication errors pass this one on. */
-export class ProtectedModeError extends KvraftError {
-  constructor(message: string) {
-    super('UNAUTHENTICATED', message);
-  }
-}
 
 export const denied = (user: string, action: string, index?: number): KvraftError =>
   new KvraftError('PERMISSION_DENIED', `user ${JSON.stringify(user)} is not allowed to ${action}`, {

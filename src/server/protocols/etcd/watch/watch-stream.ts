@@ -1,6 +1,6 @@
 import { bytesOf } from '../../../../base/byte-strings.ts';
 import type { Timer } from '../../../../base/clock.ts';
-import { KvraftError } from '../../../../common/errors.ts';
+import { ProtectedModeError, KvraftError } from '../../../../common/errors.ts';
 import type { ChangeEvent } from '../../../../state/format/change-event.ts';
 import type { KeyRange } from '../../../../api/transaction.ts';
 import { scopeOf } from '../../../service/kv-service.ts';
@@ -15,7 +15,6 @@ import { foundKeyOf, keyValueOf } from '../kv/key-values.ts';
 import { MESSAGE_MARGIN_BYTES } from '../wire/grpc-messages.ts';
 import type { Draft, ValueOf } from '../wire/message.ts';
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../wire/messages/watch.ts';
-import { ProtectedModeError } from '../../../service/access/principal.ts';
 
 type CreateRequest = ValueOf<typeof WatchCreateRequest>;
 type Response = Draft<ValueOf<typeof WatchResponse>>;
