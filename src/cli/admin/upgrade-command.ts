@@ -17,7 +17,6 @@ import { adminClientOf } from '../connection/admin.ts';
 import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { AdminClient } from '../../operations/admin/admin-client.ts';
-import { isLoopback } from '../../base/loopback.ts';
 import { protectedModeOf } from '../../server/config/protected-mode.ts';
 
 interface UpgradeOptions extends ServerOptions, ChangeOptions {
@@ -55,9 +54,12 @@ async function check(admin: AdminClient, reporter: Reporter): Promise<object> {
   const servers = rows.flatMap((row) => (row.up ? { id: row.id, program: programOf(row) } : []));
   for (const { id, program } of servers) reporter.info(`server ${id} runs kvraft ${program}`);
   for (const line of releaseLine(rows)) reporter.info(line);
-  const isLocal = admin.members.servers.every(({ hostname }) => isLoopback(hostname));
-  // Earlier versions reject the setting in a file, so only the variable can state the operator's choice.
-  const closing = protectedModeOf(process.env) === undefined ? closingPorts(rows, isLocal) : [];
+  const closing = closingPorts(rows, {
+    hosts: [...admin.members.servers, ...admin.members.monitors].map(({ hostname }) => hostname),
+    ...admin.peerSecurity,
+    // Earlier versions reject the setting in a file, so only the variable can state the operator's choice.
+    protectedMode: protectedModeOf(process.env),
+  });
   const blockers = [...upgradeBlockers(rows, monitors), ...closing];
   for (const blocker of blockers) reporter.info(`blocked: ${blocker}`);
   if (blockers.length > 0) process.exitCode = servers.length > 0 ? exitCodes.failed : absenceExitCode(rows);

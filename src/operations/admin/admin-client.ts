@@ -112,6 +112,11 @@ export class AdminClient {
     return this.#discovery?.ports ?? null;
   }
 
+  /** What this client has for the peer ports. With a server's configuration, the servers have the same. */
+  get peerSecurity(): { readonly secret: KeyFiles['secret']; readonly usesTls: boolean } {
+    return { secret: this.#files.secret, usesTls: this.#keys.tls !== null };
+  }
+
   /** The status of all servers and monitors at the time of the first call. */
   status(): Promise<Statuses> {
     return (this.#statuses ??= this.#collectStatus());

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { RELEASE, versionFor } from '../../common/releases.ts';
 import { programVersion } from '../../common/program-version.ts';
 import type { StatusRow } from './status-rows.ts';
-import { closingPorts, outdatedLeader, upgradeBlockers } from './upgrade.ts';
+import { closingPorts, outdatedLeader, upgradeBlockers, type UpgradeContext } from './upgrade.ts';
 
 const running = (...programs: readonly string[]): StatusRow[] =>
   programs.map((program, id) => ({ id, up: true, program }) as StatusRow);
@@ -28,18 +28,45 @@ test('lag blocks an upgrade by its duration, or by its entries if the leader mea
   assert.match(blockers(), /^server 2 is 50000 log entries behind/);
 });
 
+const openPorts = [
+  { kind: 'clients', port: 8_000 },
+  { kind: 'clients', port: 6_379 },
+  { kind: 'peers', port: 9_000 },
+];
+
+const closing = (
+  program: string,
+  context: Partial<UpgradeContext> = {},
+  row: object = { openPorts },
+): string[] =>
+  closingPorts([{ id: 2, up: true, program, ...row } as StatusRow], {
+    ...{ hosts: ['a', 'b'], secret: null, usesTls: false, protectedMode: undefined },
+    ...context,
+  });
+
 test('the check names the ports that protected mode is going to close', () => {
-  const openPorts = [
-    { kind: 'clients', port: 8_000 },
-    { kind: 'clients', port: 6_379 },
-    { kind: 'peers', port: 9_000 },
-  ];
-  const closing = (program: string, more: object = {}, isLocal = false): string[] =>
-    closingPorts([{ id: 2, up: true, program, ...more } as StatusRow], isLocal);
-  const [clients = '', peers = ''] = closing('0.6.0', { openPorts }, true);
+  const hosts = ['localhost', 'localhost'];
+  const [clients = '', peers = ''] = closing('0.6.0', { hosts });
   assert.match(clients, /server 2 will refuse .* 8000.* 6379 .*enable authentication.*PROTECTED_MODE=false/);
   assert.match(peers, /port 9000 .*require a cluster secret/);
   assert.match(closing('0.5.0').join(), /too old to report/);
-  for (const none of [closing('0.6.0'), closing('0.5.0', {}, true), closing('0.10.0', { openPorts })])
+  for (const none of [closing('0.6.0', {}, {}), closing('0.5.0', { hosts }), closing('0.10.0')])
     assert.deepEqual(none, []);
+  assert.deepEqual(closing('0.6.0', { protectedMode: false }), []);
+});
+
+test('choosing protected mode does not unblock members that would refuse each other', () => {
+  const protectedMode = true;
+  const [peers = '', ...others] = closing('0.6.0', { protectedMode });
+  assert.match(peers, /port 9000 /);
+  assert.doesNotMatch(peers, /or to true/);
+  assert.deepEqual(others, []);
+  assert.match(closing('0.5.0', { protectedMode }).join(), /too old to report/);
+  assert.deepEqual(closing('0.5.0', { protectedMode, secret: { isRequired: true } }), []);
+  for (const hosts of [['a'], ['localhost', 'localhost']])
+    assert.deepEqual(closing('0.6.0', { protectedMode, hosts }), []);
+});
+
+test('a peer port whose secret is not required stays open', () => {
+  assert.doesNotMatch(closing('0.6.0', { secret: { isRequired: false } }).join(), /9000/);
 });

@@ -6,6 +6,8 @@ import { KvraftError } from '../../common/errors.ts';
 import { stopsBefore, type Change } from '../change.ts';
 import { leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
 import type { AdminClient } from './admin-client.ts';
+import { isLoopback } from '../../base/loopback.ts';
+import type { SecretConfig } from '../../server/config/secret.ts';
 import type { OpenPort } from '../../server/security/reach.ts';
 import { listed } from '../../server/status/facts.ts';
 
@@ -43,7 +45,10 @@ export function upgradeBlockers(servers: readonly StatusRow[], monitors: readonl
 
 const CLOSING: Readonly<Record<OpenPort['kind'], readonly [who: string, remedy: string]>> = {
   clients: ['clients without a password', 'enable authentication'],
-  peers: ['servers without the cluster secret', 'require a cluster secret'],
+  peers: [
+    'servers without the cluster secret, unless it has one with clusterSecretRequired: false, which this command sees only with --config',
+    'require a cluster secret',
+  ],
   'redis.conf': ['clients without a password, unless it has protected-mode no', 'set requirepass'],
 };
 
@@ -53,24 +58,48 @@ const [PROTECTED_RELEASE, OPEN_PORTS_RELEASE] = [7, 6];
 const isBefore = (release: number, row: { readonly program?: string }): boolean =>
   programOf(row).localeCompare(versionFor(release), 'en', { numeric: true }) < 0;
 
+/** What the command knows about the cluster, besides the status of its servers. */
+export interface UpgradeContext {
+  /** The host names of all servers and monitors. */
+  readonly hosts: readonly string[];
+  readonly secret: Pick<SecretConfig, 'isRequired'> | null;
+  readonly usesTls: boolean;
+  /** The operator's choice, if there is one. */
+  readonly protectedMode: boolean | undefined;
+}
+
 /** Returns one message for each kind of port at which an older server admits other machines, but would refuse them after its upgrade. */
-export function closingPorts(servers: readonly StatusRow[], isLocal: boolean): string[] {
-  const keep =
-    'or give each server KVRAFT_PROTECTED_MODE=false. Set that variable for this command too, or to true if no other machine needs access ' +
-    '(docs/upgrading.md#other-machines-need-credentials)';
+export function closingPorts(
+  servers: readonly StatusRow[],
+  { hosts, secret, usesTls, protectedMode }: UpgradeContext,
+): string[] {
+  if (protectedMode === false) return [];
+  const isLocal = hosts.every(isLoopback);
+  const needsPeers = !isLocal && hosts.length > 1;
+  const closes = ({ kind }: Pick<OpenPort, 'kind'>): boolean => {
+    if (kind !== 'peers') return protectedMode === undefined;
+    // An operator can accept that clients are refused, but members that refuse each other lose the quorum.
+    return secret?.isRequired !== false && (protectedMode === undefined || needsPeers);
+  };
+  const keep = (kind: OpenPort['kind']): string =>
+    'or give each server KVRAFT_PROTECTED_MODE=false. Set that variable for this command too' +
+    (kind === 'peers' && needsPeers ? '' : ', or to true if no other machine needs access') +
+    ' (docs/upgrading.md#other-machines-need-credentials)';
+  const mayLackSecret = needsPeers && secret === null && !usesTls;
   return servers.flatMap((row) => {
     if (!row.up || !isBefore(PROTECTED_RELEASE, row)) return [];
     if (isBefore(OPEN_PORTS_RELEASE, row))
-      return isLocal
-        ? []
-        : `server ${row.id} is too old to report whether it serves other machines without credentials, which the upgrade ends: check that it has users and a cluster secret, ${keep}`;
-    return [...Map.groupBy(row.openPorts ?? [], ({ kind }) => kind)].map(([kind, ports]) => {
+      return mayLackSecret || (!isLocal && protectedMode === undefined)
+        ? `server ${row.id} is too old to report whether it serves other machines without credentials, which the upgrade ends: check that it has users and a cluster secret, ${keep(mayLackSecret ? 'peers' : 'clients')}`
+        : [];
+    const closing = (row.openPorts ?? []).filter(closes);
+    return [...Map.groupBy(closing, ({ kind }) => kind)].map(([kind, ports]) => {
       const [who, remedy] = CLOSING[kind];
       const list = listed(
         'port',
         ports.map(({ port }) => port),
       );
-      return `after its upgrade, server ${row.id} will refuse other machines on ${list} (${who}): ${remedy} first, ${keep}`;
+      return `after its upgrade, server ${row.id} will refuse other machines on ${list} (${who}): ${remedy} first, ${keep(kind)}`;
     });
   });
 }
