@@ -80,7 +80,7 @@ auth:
   # Whether to create the user admin, and the roles and users below. Without users, the servers refuse applications
   # in other pods, unless config.protectedMode is false.
   enabled: false
-  # Whether clients must log in. With config.protectedMode false, set it to false until all clients have credentials.
+  # Whether clients must log in. Until all clients have credentials, set it and config.protectedMode to false.
   required: true
   # A Secret with the password of each user, under the user's name.
   secretName: ''
@@ -184,7 +184,7 @@ backup:
     limits: { memory: 512Mi }
 
 # Requires the Prometheus Operator. With auth, the Secret needs a password for the user prometheus.
-# Without auth, Prometheus has no login, so this sets config.publicMetrics.
+# Without auth, Prometheus has no login, so set config.publicMetrics too.
 serviceMonitor:
   enabled: false
   interval: 30s

@@ -344,16 +344,20 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
     ]);
   });
 
-  test('opens only the metrics to a Prometheus that has no login', async () => {
+  test('refuses values whose clients protected mode would shut out, and opens nothing by itself', async () => {
     const serviceMonitor = { enabled: true };
-    for (const [values, isPublic] of [
-      [{}, false],
-      [{ serviceMonitor }, true],
-      [{ serviceMonitor, auth }, false],
-      [{ serviceMonitor, config: { publicMetrics: false } }, false],
+    const optional = { ...auth, required: false };
+    await assert.rejects(render({ serviceMonitor }), { stderr: /config\.publicMetrics=true/ });
+    await assert.rejects(render({ auth: optional }), { stderr: /config\.protectedMode=false/ });
+    for (const [values, expected] of [
+      [{ serviceMonitor, config: { publicMetrics: true } }, [true, true]],
+      [{ serviceMonitor, auth }, [true, false]],
+      [{ serviceMonitor, tls: { ...tls, clientCertAuth: true } }, [true, false]],
+      [{ serviceMonitor, config: { protectedMode: false } }, [false, false]],
+      [{ auth: optional, config: { protectedMode: false } }, [false, false]],
     ] as const) {
       const { protectedMode, publicMetrics } = await configOf(values);
-      assert.deepEqual([protectedMode, publicMetrics], [true, isPublic]);
+      assert.deepEqual([protectedMode, publicMetrics], expected);
     }
   });
 

@@ -76,9 +76,6 @@ annotations:
 {{- $_ := set $server (get $names $name) $port }}
 {{- end }}
 {{- $config := omit (.Values.config | default dict) "httpHosts" }}
-{{- if and .Values.serviceMonitor.enabled (not .Values.auth.enabled) (dig "protectedMode" true $config) (not (hasKey $config "publicMetrics")) }}
-{{- $_ := set $config "publicMetrics" true }}
-{{- end }}
 {{- $_ := set $config "founding" "all" }}
 {{- $_ := set $config "clusterSecretFile" "/etc/kvraft/cluster-secret" }}
 {{- $_ := set $config "servers" (list $server) }}

@@ -104,3 +104,13 @@
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{- $config := .Values.config | default dict }}
+{{- if dig "protectedMode" true $config }}
+{{- if and .Values.auth.enabled (not .Values.auth.required) }}
+{{- fail "auth.required=false needs config.protectedMode=false, or the servers refuse applications, Prometheus and the backup even with their passwords: set that too, or remove auth.required" }}
+{{- end }}
+{{- if and .Values.serviceMonitor.enabled (not (or .Values.auth.enabled .Values.tls.clientCertAuth $config.publicMetrics)) }}
+{{- fail "serviceMonitor.enabled needs auth.enabled, or config.publicMetrics=true to serve the metrics without a login" }}
+{{- end }}
+{{- end }}
