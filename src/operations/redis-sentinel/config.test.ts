@@ -25,7 +25,7 @@ test('a file that a Sentinel has rewritten is read in any order, and what has no
     [[...groups.keys()], id, login.password, replicas, sentinels.length, [...users.keys()]],
     [['shop', 'cache'], ID, 'two words', [{ host: '10.0.0.2', port: 6379 }], 1, ['default', 'app']],
   );
-  assert.deepEqual([process.port, process.isProtected], [26_379, true]);
+  assert.deepEqual([process.port, process.isProtected], [26_379, false]);
   assert.equal(
     [...ignored].join(),
     'latency-tracking-info-percentiles,appendonly,current-epoch,config-epoch',

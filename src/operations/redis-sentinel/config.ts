@@ -12,6 +12,7 @@ import { readDirectives, refusal, type Directive } from '../redis-server/syntax.
 import { applyDirectives, rowOf, type Translation } from '../redis-server/translate.ts';
 import { integer, isYes, refuse } from '../redis-server/values.ts';
 import type { Environment } from '../../server/config/fields.ts';
+import { protectedModeOf } from '../../server/config/protected-mode.ts';
 
 const SENTINEL_PORT = 26_379;
 const CONNECTIONS_MAX = 10_000;
@@ -225,7 +226,9 @@ export function readSentinelConfig(
       throw refusal(directive, 'expected a value, but found a flag');
     else ignored.add(name);
   }
-  const defaults = { port: SENTINEL_PORT, connectionsMax: CONNECTIONS_MAX };
+  // As in Redis, a Sentinel is open by default (docs/adr/0090-protected-mode.md).
+  const isProtected = protectedModeOf(environment) ?? false;
+  const defaults = { port: SENTINEL_PORT, isProtected, connectionsMax: CONNECTIONS_MAX };
   const process = applyDirectives(shared, directory, { ...defaultSettings(environment), ...defaults });
   const config: SentinelConfig = {
     process,

@@ -91,7 +91,7 @@ export const DEFAULT_SAVE_RULES: readonly SaveRule[] = [
   { seconds: 60, changes: 10_000 },
 ];
 
-/** The defaults of Redis. Unlike Redis's images and its Sentinel, kvraft turns protected mode off only on request. */
+/** The defaults of Redis. Unlike Redis's images, kvraft's turns protected mode off only on request. */
 export const defaultSettings = (environment: Environment): Settings => ({
   bind: ['*', '-::*'],
   port: 6_379,

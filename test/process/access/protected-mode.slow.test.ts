@@ -18,6 +18,7 @@ const skip = whyNoNamespaces();
 
 const [SERVER, SECOND, THIRD, STRANGER] = ['10.0.0.10', '10.0.0.11', '10.0.0.12', '10.0.0.99'];
 const OFF = 'KVRAFT_PROTECTED_MODE=false';
+const ON = 'KVRAFT_PROTECTED_MODE=true';
 const PROTECTED = /protected mode.*KVRAFT_PROTECTED_MODE=false/;
 const NO_SECRET = /the cluster secret is required/;
 const NO_LOGIN = /authentication required/i;
@@ -348,21 +349,30 @@ test("the image's single server is closed until it has a password", { skip }, as
   );
 });
 
-for (const [name, port, flags, served] of [
-  ['redis-server', 6_379, '', ['Redis FLUSHALL', 'Redis HELLO', 'Redis AUTH', 'Redis SENTINEL']],
-  ['a Sentinel', 26_379, ' --sentinel', ['Redis HELLO', 'Redis AUTH', 'Redis SENTINEL']],
+for (const [title, port, flags, served, byDefault] of [
+  [
+    'redis-server in the image is closed until it has a password or the setting',
+    6_379,
+    '',
+    ['Redis FLUSHALL'],
+    PROTECTED,
+  ],
+  ['a Sentinel in the image is open until it has a password or the setting', 26_379, ' --sentinel', [], null],
 ] as const)
-  test(`${name} in the image is closed until it has a password or the setting`, { skip }, async (t) => {
+  test(title, { skip }, async (t) => {
     const site = new Site(t);
     const command = `${IMAGE} kvraft redis-server`;
+    const requests = [...served, 'Redis HELLO', 'Redis AUTH', 'Redis SENTINEL'];
     for (const [line, refusal] of [
-      [command, PROTECTED],
+      [command, byDefault],
       [`${command} --requirepass secret`, /NOAUTH/],
-      [`${command} --protected-mode no`, null],
+      [`${ON} ${command} --protected-mode no`, null],
+      [`${OFF} ${command} --protected-mode yes`, PROTECTED],
       [`${OFF} ${command}`, null],
+      [`${ON} ${command}`, PROTECTED],
     ] as const) {
       const server = await site.start(line + flags, /Ready to accept/);
-      if (refusal === null) await site.assertServed(served.map((request) => `${port} ${request}`));
+      if (refusal === null) await site.assertServed(requests.map((request) => `${port} ${request}`));
       else await site.assertClosed({ [port]: refusal });
       await server.stop();
     }

@@ -16,8 +16,6 @@ const PROBE_INTERVAL_MS = 300;
 
 /** The servers in the images of Redis and Valkey are built with this default. */
 const UNPROTECTED = '--env=VALKEY_EXTRA_FLAGS=--protected-mode no';
-/** What the manual asks of servers and Sentinels without a password. */
-const OPEN = '--env=KVRAFT_PROTECTED_MODE=false';
 
 export class Deployment {
   readonly docker: Docker;
@@ -87,7 +85,7 @@ export class Deployment {
     const options = [`--name=${name}`, ...service.options, ...more];
     const { originalOptions = [] } = this.shape;
     const image =
-      this.system === 'kvraft' ? [OPEN, IMAGE] : [UNPROTECTED, ...originalOptions, ...originalOf(this.shape)];
+      this.system === 'kvraft' ? [IMAGE] : [UNPROTECTED, ...originalOptions, ...originalOf(this.shape)];
     if (init !== undefined) {
       const container = await this.docker.run(
         ...options,

@@ -77,6 +77,9 @@ export type ShapeFactory = (docker: Docker) => Promise<Shape>;
 export const PASSWORD = 'correct-horse';
 export const LOGIN = ['--no-auth-warning', '-a', PASSWORD];
 
+/** What the manual asks of a server without a password. */
+const OPEN = '--env=KVRAFT_PROTECTED_MODE=false';
+
 export function writeLines(docker: Docker, file: string, lines: readonly string[]): void {
   writeFileSync(join(docker.directory, file), `${lines.join('\n')}\n`);
 }
@@ -142,7 +145,7 @@ export const withOneReplica: ShapeFactory = async () => ({
     { name: 'slave', flags: ['--slaveof', 'master', '6379', '--slave-read-only', 'no'] },
   ].map(({ name, flags }) => ({
     name,
-    options: [`--volume=${name}:/data`],
+    options: [`--volume=${name}:/data`, OPEN],
     command: ['--appendonly', 'yes', ...flags],
     health: ['redis-cli', 'ping'],
   })),
@@ -219,7 +222,7 @@ export const withTls: ShapeFactory = async (docker) => {
     --replica-read-only no`;
   const servers = ['store-1', 'store-2', 'store-3'].map((name, at) => ({
     name,
-    options: [`--volume=${name}:/data`, '--volume=./tls:/tls:ro', '--network-alias=store'],
+    options: [`--volume=${name}:/data`, '--volume=./tls:/tls:ro', '--network-alias=store', OPEN],
     command: ['redis-server', ...flags.split(/\s+/), ...(at === 0 ? [] : ['--replicaof', 'store-1', '6380'])],
     health: ['sh', '-c', `redis-cli ${cli} ping | grep PONG`],
   }));
