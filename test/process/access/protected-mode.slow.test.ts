@@ -1,6 +1,7 @@
 /** Starts a server in each documented way, and tries all its ports from another machine without credentials. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { createHmac } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -219,6 +220,23 @@ test("a client on a follower's localhost keeps a connection that serves it", { s
       host,
     );
   }
+});
+
+test('HTTP refuses a login with the token of the cluster secret', { skip }, async (t) => {
+  const site = new Site(t);
+  const secret = 's'.repeat(32);
+  site.write('config.json', { clusterSecret: secret, servers: [EVERY_PORT] });
+  await site.start('kvraft server 0');
+  await site.eventually('kvraft put k v');
+  const token = `kvraft_cluster_${createHmac('sha256', secret).update('kvraft token').digest('base64url')}`;
+  assert.equal(await site.run(`KVRAFT_TOKEN=${token} kvraft get k --servers ${SERVER}:8000`, STRANGER), 'v');
+  site.write(
+    'login.mjs',
+    `const headers = { 'Content-Type': 'application/json' };
+    const response = await fetch('http://${SERVER}:8100/v1/login', { method: 'POST', headers, body: '{"token":"${token}"}' });
+    console.log(response.status, await response.text());`,
+  );
+  assert.match(await site.run(`${process.execPath} login.mjs`, STRANGER), /^401 .*protected mode/);
 });
 
 test('servers and monitors without a secret refuse each other until they get one', { skip }, async (t) => {

@@ -47,6 +47,9 @@ const UNKNOWN_MAX = 1_000;
 const REDIS_PASSWORD_ELSEWHERE =
   'a password from redis.conf or ACL SETUSER works only on a Redis port: use a token from kvraft token create';
 
+/** The protocols over which commands send the token of the cluster secret. The others expect a user after a login. */
+const SECRET_PROTOCOLS: ReadonlySet<string> = new Set(['rpc', 'etcd']);
+
 /** Authenticates the clients of a server. All listeners share one gate. */
 export class Gate implements PrincipalHost {
   readonly refusals: Refusals;
@@ -144,6 +147,7 @@ export class Gate implements PrincipalHost {
     const done = (refusal: KvraftError | null): void => principal.guard.run(callback, refusal);
     if (
       'token' in credentials &&
+      SECRET_PROTOCOLS.has(principal.protocol) &&
       principal.isShutOut &&
       this.protectedMode?.provesSecret(credentials.token) === true
     ) {
