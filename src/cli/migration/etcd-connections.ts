@@ -4,10 +4,12 @@ import { invalid, KvraftError } from '../../common/errors.ts';
 import { readPem } from '../../common/input/files.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { readConfig } from '../../server/config/config.ts';
+import { secretOfEnvironment } from '../../server/config/secret.ts';
 import { clientFiles } from '../../server/config/security.ts';
 import { CLIENT_TLS, refusalIn } from '../../operations/admin/refusals.ts';
 import { environmentFor } from '../connection/contexts.ts';
-import { findLogin } from '../connection/login.ts';
+import { findCredentials } from '../connection/credentials.ts';
+import { secretLoginOf } from '../connection/login.ts';
 import { findConfig } from '../connection/contexts.ts';
 import { refuseItself, type Identity } from '../../migration/etcd/ends.ts';
 import { EtcdClient, type EtcdConnection } from '../../migration/etcd/etcd-client.ts';
@@ -104,7 +106,10 @@ async function kvraftConnection(
   }
   const endpoints = endpointsOf(named ?? ports.join(','), config?.tls != null || ca !== undefined);
   const servers = endpoints.map((endpoint) => endpoint.replace(/^https?:\/\//, ''));
-  const credentials = await findLogin(servers, options);
+  const credentials = await findCredentials(servers, environment);
+  // The option can name another cluster than the configuration does.
+  const isConfigured = servers.every((server) => ports.includes(server));
+  const secret = config === null ? secretOfEnvironment(environment) : isConfigured ? config.secret : null;
   return {
     endpoints,
     tls: tlsFiles({ ca, cert, key }),
@@ -112,6 +117,7 @@ async function kvraftConnection(
       credentials === null || 'token' in credentials
         ? credentials
         : { name: credentials.user, password: credentials.password },
+    secretToken: credentials === null ? (await secretLoginOf(secret))?.token : undefined,
     loginAdvice: 'set KVRAFT_USER and KVRAFT_PASSWORD, or KVRAFT_TOKEN',
     timeoutMs: options.timeout,
   };

@@ -15,6 +15,7 @@ import {
 import type { Draft } from '../../server/protocols/etcd/wire/message.ts';
 import { tlsFault } from '../../common/tls/tls-faults.ts';
 import type { Services } from '../../server/protocols/etcd/wire/services.ts';
+import { PROTECTED_MODE_PREFIX } from '../../server/service/access/protected-mode.ts';
 
 export interface EtcdConnection {
   /** One or more URLs, such as `http://host:2379`. */
@@ -22,6 +23,8 @@ export interface EtcdConnection {
   readonly tls: SecureClientSessionOptions;
   /** The credentials, or null to connect anonymously. */
   readonly login: { readonly token: string } | { readonly name: string; readonly password: string } | null;
+  /** The token of kvraft's cluster secret. It is sent only to an endpoint whose protected mode has refused a request without it. */
+  readonly secretToken?: string | undefined;
   /** How the user provides credentials, for the error that they are missing. */
   readonly loginAdvice?: string;
   /** How long a server can stay silent before a request fails over to the next. */
@@ -88,6 +91,8 @@ export class EtcdClient {
   #session: { readonly http2: ClientHttp2Session; readonly socket: AbortController } | null = null;
   /** The login that all requests share. The token is empty if the server needs none. */
   #token: Promise<string> | null = null;
+  /** Whether each endpoint that has responded needs the `secretToken`. */
+  readonly #needsSecret = new Map<string, boolean>();
   /** 0 until a server has reported it. */
   #clusterId = 0;
   readonly #closed = new AbortController();
@@ -155,7 +160,13 @@ export class EtcdClient {
     method: M,
     silenceMs = this.connection.timeoutMs,
   ): Promise<EtcdCall<RequestOf<Services[S][M]>, ResponseOf<Services[S][M]>>> {
-    const token = method === 'Authenticate' ? '' : await (this.#token ??= this.#login());
+    const { secretToken } = this.connection;
+    let token = method === 'Authenticate' ? '' : await (this.#token ??= this.#login());
+    if (secretToken !== undefined) {
+      // Another request can fail over in the meantime.
+      while (!this.#needsSecret.has(this.endpoint)) await this.#askForSecret();
+      if (this.#needsSecret.get(this.endpoint) === true) token = secretToken;
+    }
     const call = new ClientCall(
       this.#connect(),
       clientMethod(service, method),
@@ -216,6 +227,22 @@ export class EtcdClient {
     this.#session?.socket.abort();
     this.#session?.http2.destroy();
     this.#session = null;
+  }
+
+  /** Sends a request without a token to the current endpoint, and records whether protected mode refuses it. */
+  async #askForSecret(): Promise<void> {
+    const { endpoint } = this;
+    const method = clientMethod('etcdserverpb.Maintenance', 'Status');
+    const call = new EtcdCall(new ClientCall(this.#connect(), method, {}), this.connection.timeoutMs);
+    call.send({});
+    call.end();
+    try {
+      await Array.fromAsync(call.responses());
+      this.#needsSecret.set(endpoint, false);
+    } catch (error) {
+      if (!(error instanceof EtcdRefusal) || error.isTransient) throw error;
+      this.#needsSecret.set(endpoint, error.message.startsWith(PROTECTED_MODE_PREFIX));
+    }
   }
 
   async #login(): Promise<string> {

@@ -239,6 +239,45 @@ test('HTTP refuses a login with the token of the cluster secret', { skip }, asyn
   assert.match(await site.run(`${process.execPath} login.mjs`, STRANGER), /^401 .*protected mode/);
 });
 
+/** Prints the token of each request. Port 2380 refuses like an etcd with users, and port 2381 like kvraft in protected mode. */
+const OTHER_ETCD = `
+  import { createServer } from 'node:http2';
+  for (const [port, message] of [[2380, 'etcdserver: permission denied'], [2381, 'kvraft is running in protected mode']])
+    createServer().on('stream', (stream, { token }) => {
+      console.log('request', port, token);
+      stream.resume().respond({ 'content-type': 'application/grpc', 'grpc-status': 7, 'grpc-message': message }, { endStream: true });
+    }).listen(port, () => console.log('open', port));`;
+
+test("import etcd sends the cluster secret's token only to this cluster", { skip }, async (t) => {
+  const site = new Site(t, SECOND);
+  const secret = 's'.repeat(32);
+  site.write('config.json', { clusterSecret: secret, servers: [EVERY_PORT] });
+  site.write('source.json', {
+    path: 'source',
+    protectedMode: false,
+    servers: [{ ...EVERY_PORT, Hostname: SECOND }],
+  });
+  site.write('other.mjs', OTHER_ETCD);
+  const [other] = await Promise.all([
+    site.start(`${process.execPath} other.mjs`, /open 2381/, SECOND),
+    site.start('kvraft server 0'),
+    site.start('kvraft server 0 --config source.json', undefined, SECOND),
+  ]);
+  await site.eventually('kvraft put k v --config source.json; kvraft status --wait');
+  const command = `kvraft import etcd ${SECOND}:2379`;
+  await assert.rejects(site.run(`${command} --to ${SECOND}:2381`, STRANGER));
+  await assert.rejects(
+    site.run(
+      `mkdir empty; cd empty; KVRAFT_CLUSTER_SECRET=${secret} ${command} --to ${SECOND}:2380`,
+      STRANGER,
+    ),
+  );
+  await until('both ports have had a request', async () => /request 2381.*request 2380/s.test(other.log));
+  assert.doesNotMatch(other.log, /kvraft_cluster_/);
+  await site.run(command, STRANGER);
+  assert.equal(await site.run('kvraft get k'), 'v');
+});
+
 test('servers and monitors without a secret refuse each other until they get one', { skip }, async (t) => {
   const site = new Site(t, SECOND);
   site.write('config.json', {

@@ -4,9 +4,12 @@
 const CREATE_USERS = 'Run "kvraft user add <name> --role admin", and then "kvraft auth on" as that user';
 const TURN_OFF = 'restart it with KVRAFT_PROTECTED_MODE=false';
 
+/** How each refusal starts. A client of etcd's protocol has nothing else to recognize it by. */
+export const PROTECTED_MODE_PREFIX = 'kvraft is running in protected mode';
+
 /** Both remedies are sentences without their period. The text is ASCII on one line, so that every protocol can carry it. */
 export const protectedModeText = (setPassword = CREATE_USERS, turnOff = TURN_OFF): string =>
-  'kvraft is running in protected mode and has no password, so it accepts only clients on localhost. ' +
+  `${PROTECTED_MODE_PREFIX} and has no password, so it accepts only clients on localhost. ` +
   `${setPassword}, or on a trusted network, ${turnOff}.`;
 
 export interface ProtectedMode {
