@@ -128,7 +128,7 @@ export interface AccessInfo {
 }
 
 /**
- * Manages users, roles and tokens. Until authentication is enabled, every client has all permissions,
+ * Manages users, roles and tokens. Until authentication is enabled, every client that protected mode admits has all permissions,
  * including these calls.
  */
 export interface Access {
@@ -147,6 +147,6 @@ export interface Access {
   removeToken(id: string, options?: CallOptions): Promise<void>;
   /** Requires all clients to authenticate. The calling client must itself be authenticated as an administrator. */
   enable(options?: CallOptions): Promise<void>;
-  /** Disables authentication, giving every client all permissions. */
+  /** Disables authentication, giving all permissions to every client that protected mode admits. */
   disable(options?: CallOptions): Promise<void>;
 }

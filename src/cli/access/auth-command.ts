@@ -41,7 +41,9 @@ To find clients that still connect anonymously, run kvraft auth watch first.`,
 
   changeCommand(session, auth, 'off')
     .alias('disable')
-    .description('disable authentication, which gives every client full access')
+    .description(
+      'disable authentication, which gives local clients full access and, in protected mode, locks out other machines',
+    )
     .action((_options: object, command: Command) =>
       change(session, command, 'disable authentication', ({ access }, options) => access.disable(options)),
     );
@@ -73,7 +75,9 @@ To find clients that still connect anonymously, run kvraft auth watch first.`,
 
 const statusText = ({ isOn, user, users, roles }: AccessInfo): string =>
   [
-    isOn ? 'on: authentication is required' : 'off: every client has full access',
+    isOn
+      ? 'on: authentication is required'
+      : 'off: local clients have full access, and so do others unless protected mode refuses them',
     user === null ? 'you are not logged in' : `you are ${user}`,
     `${counted(users.length, 'user')}, ${counted(roles.length, 'role')}`,
     '',

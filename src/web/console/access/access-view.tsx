@@ -62,8 +62,9 @@ function Authentication({ state }: { readonly state: Access }) {
     <Notice tone="warn">
       <div class="admin-row">
         <p>
-          <strong>Authentication is disabled.</strong> Every client has full access, regardless of users and
-          roles. {!hasAdministrator && 'To enable it, first create a user with the admin role.'}
+          <strong>Authentication is disabled.</strong> Local clients have full access, regardless of users and
+          roles. So do other machines, unless protected mode refuses them.{' '}
+          {!hasAdministrator && 'To enable it, first create a user with the admin role.'}
         </p>
         {hasAdministrator && <Open label="Enable authentication" opens={<EnableDialog state={state} />} />}
       </div>
@@ -80,8 +81,9 @@ const DisableDialog = () => (
     done="Authentication is disabled."
   >
     <p>
-      Every client that can reach a server will be able to read, change and delete all keys and users. Users,
-      roles and tokens are kept.
+      Local clients will be able to read, change and delete all keys and users. In protected mode, which is
+      the default, clients on other machines will be locked out, and that can include this console. Without
+      it, they will have full access too. Users, roles and tokens are kept.
     </p>
   </ChangeDialog>
 );
