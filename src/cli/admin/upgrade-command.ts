@@ -17,7 +17,7 @@ import { adminClientOf } from '../connection/admin.ts';
 import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { AdminClient } from '../../operations/admin/admin-client.ts';
-import { protectedModeOf } from '../../server/config/protected-mode.ts';
+import { protectedModeOfEnvironment } from '../../server/config/protected-mode.ts';
 
 interface UpgradeOptions extends ServerOptions, ChangeOptions {
   readonly check?: true;
@@ -58,7 +58,7 @@ async function check(admin: AdminClient, reporter: Reporter): Promise<object> {
     hosts: [...admin.members.servers, ...admin.members.monitors].map(({ hostname }) => hostname),
     ...admin.peerSecurity,
     // Earlier versions reject the setting in a file, so only the variable can state the operator's choice.
-    protectedMode: protectedModeOf(process.env),
+    protectedMode: protectedModeOfEnvironment(process.env),
   });
   const blockers = [...upgradeBlockers(rows, monitors), ...closing];
   for (const blocker of blockers) reporter.info(`blocked: ${blocker}`);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Command } from 'commander';
+import { KvraftError, ProtectedModeError } from '../../common/errors.ts';
 import { parseDatabase } from '../keys/key-naming.ts';
 import { reportError } from './errors.ts';
 
@@ -20,4 +21,15 @@ test('an invalid value is reported once, whether an option or the action parses 
     assert.equal(code, 2);
     assert.equal(output.match(/expected a database from 0 to 9999/g)?.length, 1, output);
   }
+});
+
+test('the advice to log in is left out where protected mode names the remedy', (t) => {
+  const { mock } = t.mock.method(console, 'error', () => undefined);
+  const advises = (error: KvraftError): boolean => {
+    mock.resetCalls();
+    reportError(error, false);
+    return mock.calls.some(({ arguments: [line] }) => String(line).includes('KVRAFT_USER'));
+  };
+  assert.ok(advises(new KvraftError('UNAUTHENTICATED', 'the user "protected mode" is unknown')));
+  assert.ok(!advises(new ProtectedModeError('refused')));
 });

@@ -1,5 +1,5 @@
 import { CommanderError, InvalidArgumentError, type Command } from 'commander';
-import { invalid, isSystemError, KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, isSystemError, KvraftError, messageOf, ProtectedModeError } from '../../common/errors.ts';
 import { coloured } from '../terminal/colours.ts';
 import { exitCodeOf, exitCodes } from '../../common/exit-codes.ts';
 
@@ -41,7 +41,7 @@ export function reportError(error: unknown, asJson: boolean): number {
     !asJson &&
     error instanceof KvraftError &&
     error.code === 'UNAUTHENTICATED' &&
-    !error.message.includes('protected mode')
+    !(error instanceof ProtectedModeError)
   )
     console.error(
       '(set KVRAFT_USER and KVRAFT_PASSWORD, or KVRAFT_TOKEN, or add credentials to ~/.kvraft_credentials)',

@@ -12,7 +12,7 @@ import { readDirectives, refusal, type Directive } from '../redis-server/syntax.
 import { applyDirectives, rowOf, type Translation } from '../redis-server/translate.ts';
 import { integer, isYes, refuse } from '../redis-server/values.ts';
 import type { Environment } from '../../server/config/fields.ts';
-import { protectedModeOf } from '../../server/config/protected-mode.ts';
+import { protectedModeOfEnvironment } from '../../server/config/protected-mode.ts';
 
 const SENTINEL_PORT = 26_379;
 const CONNECTIONS_MAX = 10_000;
@@ -227,7 +227,7 @@ export function readSentinelConfig(
     else ignored.add(name);
   }
   // As in Redis, a Sentinel is open by default (docs/adr/0090-protected-mode.md).
-  const isProtected = protectedModeOf(environment) ?? false;
+  const isProtected = protectedModeOfEnvironment(environment) ?? false;
   const defaults = { port: SENTINEL_PORT, isProtected, connectionsMax: CONNECTIONS_MAX };
   const process = applyDirectives(shared, directory, { ...defaultSettings(environment), ...defaults });
   const config: SentinelConfig = {

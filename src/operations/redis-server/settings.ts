@@ -5,7 +5,7 @@ import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { SaveAtStop, SaveRule } from '../../server/protocols/redis/snapshots.ts';
 import type { Directive } from './syntax.ts';
 import type { Environment } from '../../server/config/fields.ts';
-import { protectedModeOf } from '../../server/config/protected-mode.ts';
+import { protectedModeOfEnvironment } from '../../server/config/protected-mode.ts';
 
 /** Where Redis keeps its data in its directory. */
 export interface FileNames {
@@ -95,7 +95,7 @@ export const DEFAULT_SAVE_RULES: readonly SaveRule[] = [
 export const defaultSettings = (environment: Environment): Settings => ({
   bind: ['*', '-::*'],
   port: 6_379,
-  isProtected: protectedModeOf(environment) ?? true,
+  isProtected: protectedModeOfEnvironment(environment) ?? true,
   tcp: {},
   socket: { path: '', mode: 0 },
   tls: { port: 0, cert: '', key: '', ca: '', wantsCertificate: true },

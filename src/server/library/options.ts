@@ -13,7 +13,7 @@ import { SERVER_ID_MAX } from '../config/config.ts';
 import type { TlsFiles } from '../../common/tls/tls-files.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { StateMachine } from './state-machine.ts';
-import { protectedModeOf } from '../config/protected-mode.ts';
+import { protectedModeOfEnvironment } from '../config/protected-mode.ts';
 
 /** The id of a replica and the address at which the other replicas reach it. */
 export interface ReplicaAddress {
@@ -143,7 +143,7 @@ export function parseOptions(options: object): ReplicaConfig {
   const tls = tlsFields && parseTlsFiles(tlsFields);
   tlsFields?.done();
   const secret = parseSecret(top);
-  const protectedMode = top.flag('protectedMode') ?? protectedModeOf(process.env) ?? true;
+  const protectedMode = top.flag('protectedMode') ?? protectedModeOfEnvironment(process.env) ?? true;
   top.done();
   if (!servers.some((server) => server.id === id)) throw top.fault('servers', `no server has id ${id}`);
   const names = servers.flatMap((server) => [

@@ -6,10 +6,10 @@
 import { DEFAULT_USER } from '../../../api/access-change.ts';
 import type { ChosenSettings, SettingValues } from '../../../api/settings.ts';
 import type { Clock } from '../../../base/clock.ts';
-import { isLocalAddress, isLoopback, withoutMapping } from '../../../base/loopback.ts';
+import { isLoopback, withoutMapping } from '../../../base/loopback.ts';
 import type { AccessView } from '../../../state/access/access.ts';
 import type { Peer } from './peer.ts';
-import type { ProtectedMode } from './protected-mode.ts';
+import { passesProtectedMode, type ProtectedMode } from './protected-mode.ts';
 
 /** Where a server admits legacy clients. */
 export interface LegacyScope {
@@ -101,9 +101,7 @@ export class LegacyClients {
     if (legacyScope !== undefined) return this.#covers(caller);
     // Such a server still admits only the clients that it did before the adoption. The ports of a `redis.conf` screen their own.
     if (passwordProtocol !== undefined) return caller.protocol === passwordProtocol;
-    return (
-      protectedMode === undefined || caller.peer.certificate !== null || isLocalAddress(caller.peer.address)
-    );
+    return passesProtectedMode(protectedMode, caller.peer);
   }
 
   /** Whether the connection can be used at all. It lists one without TLS. */

@@ -1,5 +1,4 @@
 import { DEFAULT_USER } from '../../../api/access-change.ts';
-import { isLocalAddress } from '../../../base/loopback.ts';
 import type { Denial, Limit, Refusals, Refused } from '../refusals.ts';
 import { KvraftError, ProtectedModeError } from '../../../common/errors.ts';
 import { unguarded, type Guard } from '../../../common/guard.ts';
@@ -12,7 +11,7 @@ import type { Credential, LegacyClients } from './legacy-clients.ts';
 import { isOfPassword } from './login-tokens.ts';
 import { UNKNOWN_PEER, type Peer } from './peer.ts';
 import type { TokenUses } from './token-uses.ts';
-import type { ProtectedMode } from './protected-mode.ts';
+import { passesProtectedMode, type ProtectedMode } from './protected-mode.ts';
 
 /** An authenticated user and the credential used. The login is valid as long as the credential is. */
 export interface Login {
@@ -80,11 +79,7 @@ export class Principal {
     this.peer = peer;
     this.guard = peer.guard ?? unguarded;
     this.protocol = protocol;
-    this.#isTrusted =
-      host.protectedMode === null ||
-      peer.isOwner === true ||
-      peer.certificate !== null ||
-      isLocalAddress(peer.address);
+    this.#isTrusted = passesProtectedMode(host.protectedMode, peer);
   }
 
   /** Records that the client has the cluster secret. That counts only while authentication is disabled. */

@@ -1,4 +1,6 @@
 /** While authentication is off, a server refuses other machines that have no credentials (docs/adr/0090-protected-mode.md). */
+import { isLocalAddress } from '../../../base/loopback.ts';
+import type { Peer } from './peer.ts';
 
 /** The remedy for a server with a configuration file. */
 const CREATE_USERS = 'Run "kvraft user add <name> --role admin", and then "kvraft auth on" as that user';
@@ -11,6 +13,10 @@ export const PROTECTED_MODE_PREFIX = 'kvraft is running in protected mode';
 export const protectedModeText = (setPassword = CREATE_USERS, turnOff = TURN_OFF): string =>
   `${PROTECTED_MODE_PREFIX} and has no password, so it accepts only clients on localhost. ` +
   `${setPassword}, or on a trusted network, ${turnOff}.`;
+
+/** Whether a connection passes without a login. `mode` is absent if it is off. */
+export const passesProtectedMode = (mode: ProtectedMode | null | undefined, peer: Peer): boolean =>
+  !mode || peer.isOwner === true || peer.certificate !== null || isLocalAddress(peer.address);
 
 export interface ProtectedMode {
   /** From `protectedModeText`. */
