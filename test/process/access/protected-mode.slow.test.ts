@@ -216,7 +216,7 @@ test("a client on a follower's localhost keeps a connection that serves it", { s
   for (const host of hosts) {
     await site.run(`${process.execPath} client.mjs`, host);
     await site.run(
-      'KVRAFT_CLUSTER_SECRET_FILE=cluster-secret kvraft upgrade --finish --yes --servers localhost:8000',
+      'KVRAFT_CLUSTER_SECRET_FILE=cluster-secret kvraft upgrade --finish --servers localhost:8000',
       host,
     );
   }
@@ -264,7 +264,7 @@ test("import etcd sends the cluster secret's token only to this cluster", { skip
     site.start('kvraft server 0 --config source.json', undefined, SECOND),
   ]);
   await site.eventually('kvraft put k v --config source.json; kvraft status --wait');
-  const command = `kvraft import etcd ${SECOND}:2379`;
+  const command = `kvraft import etcd ${SECOND}:2379 --once`;
   await assert.rejects(site.run(`${command} --to ${SECOND}:2381`, STRANGER));
   await assert.rejects(
     site.run(
