@@ -82,6 +82,9 @@ export class ProtectedModeError extends KvraftError {
   }
 }
 
+/** How the message of that refusal starts. A client of etcd's protocol has nothing else to recognize it by. */
+export const PROTECTED_MODE_PREFIX = 'kvraft is running in protected mode';
+
 /** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {
   // When all addresses of a host fail, Node throws an AggregateError with an empty message.

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { connect, type ClientHttp2Session, type SecureClientSessionOptions } from 'node:http2';
 import { pause } from '../../base/retry.ts';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { KvraftError, messageOf, PROTECTED_MODE_PREFIX } from '../../common/errors.ts';
 import { tryPassword } from '../../common/input/credentials.ts';
 import { timerDelay } from '../../base/node-clock.ts';
 import { grpcCode } from '../../server/protocols/etcd/etcd-error.ts';
@@ -15,7 +15,6 @@ import {
 import type { Draft } from '../../server/protocols/etcd/wire/message.ts';
 import { tlsFault } from '../../common/tls/tls-faults.ts';
 import type { Services } from '../../server/protocols/etcd/wire/services.ts';
-import { PROTECTED_MODE_PREFIX } from '../../server/service/access/protected-mode.ts';
 
 export interface EtcdConnection {
   /** One or more URLs, such as `http://host:2379`. */

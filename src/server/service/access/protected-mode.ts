@@ -1,13 +1,11 @@
 /** While authentication is off, a server refuses other machines that have no credentials (docs/adr/0090-protected-mode.md). */
 import { isLocalAddress } from '../../../base/loopback.ts';
+import { PROTECTED_MODE_PREFIX } from '../../../common/errors.ts';
 import type { Peer } from './peer.ts';
 
 /** The remedy for a server with a configuration file. */
 const CREATE_USERS = 'Run "kvraft user add <name> --role admin", and then "kvraft auth on" as that user';
 const TURN_OFF = 'restart it with KVRAFT_PROTECTED_MODE=false';
-
-/** How each refusal starts. A client of etcd's protocol has nothing else to recognize it by. */
-export const PROTECTED_MODE_PREFIX = 'kvraft is running in protected mode';
 
 /** Both remedies are sentences without their period. The text is ASCII on one line, so that every protocol can carry it. */
 export const protectedModeText = (setPassword = CREATE_USERS, turnOff = TURN_OFF): string =>
