@@ -5,7 +5,7 @@ import { bitnamiChart, redisHaChart } from '../../support/deployments/charts.ts'
 import { Deployment } from '../../support/deployments/deployment.ts';
 import { restartFromZero, runLifeCycle } from '../../support/deployments/life-cycle.ts';
 import { opstreeOperator, spotahomeOperator } from '../../support/deployments/operators.ts';
-import { valkeyChart } from '../../support/deployments/shapes.ts';
+import { valkeyChart, type Service } from '../../support/deployments/shapes.ts';
 import { imageNode, ImageStore } from '../../support/image.ts';
 import { whyNoNamespaces } from '../../support/namespaces.ts';
 import { skipWithout } from '../../support/platforms.ts';
@@ -49,6 +49,21 @@ for (const [name, shape, swap] of [
       runLifeCycle(deployment, swap, (step) => t.diagnostic(step)),
     ),
   );
+
+test("Bitnami's chart with Sentinels takes a rolling update while its master is not pod 0", { skip }, () =>
+  Deployment.run(store, bitnamiChart(true), 'original', async (deployment) => {
+    const [first, second] = deployment.servers as [Service, Service];
+    assert.equal(await deployment.ask(first, 'incr orders\nwait 2 30000'), '1 2');
+    await deployment.ask(second, 'config set replica-priority 1');
+    await deployment.remove(first);
+    await deployment.startInOrder([first]);
+    assert.notEqual(await deployment.settled(), first);
+    assert.equal(await deployment.ask(await deployment.settled(), 'incr orders\nwait 2 30000'), '2 2');
+    deployment.system = 'kvraft';
+    await deployment.roll();
+    assert.equal(await deployment.ask(await deployment.settled(), 'incr orders'), '3');
+  }),
+);
 
 test("Opstree's operator forms a new cluster from empty servers", { skip }, () =>
   Deployment.run(store, opstreeOperator, 'kvraft', async (deployment) => {
