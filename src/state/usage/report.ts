@@ -41,7 +41,10 @@ export function reportOf(scan: UsageScan, limit: number): UsageReport {
   };
 }
 
-/** The `limit` largest prefixes, each followed by those that it contains. A prefix with only one prefix in it is left out. */
+/**
+ * The `limit` largest prefixes, each followed by those that it contains. A prefix with only one prefix in it is left out. A Redis
+ * database does not count if it is only the heading of its prefixes.
+ */
 function treeOf(root: UsageRow, limit: number, databases: number): PrefixUsage[] {
   const largestIn = (row: UsageRow): UsageRow[] =>
     [...(row.prefixes?.values() ?? [])]
@@ -55,7 +58,9 @@ function treeOf(root: UsageRow, limit: number, databases: number): PrefixUsage[]
   };
   const chosen = new Map<UsageRow, UsageRow[]>();
   const top = largestIn(root);
-  for (let candidates = top; chosen.size < limit;) {
+  const isHeading = ([row, children]: [UsageRow, UsageRow[]]): boolean =>
+    row.kind === 'database' && children.some((child) => chosen.has(child));
+  for (let candidates = top; chosen.size - [...chosen].filter(isHeading).length < limit;) {
     const [next, ...others] = candidates;
     if (next === undefined) break;
     const children = largestIn(next);

@@ -173,3 +173,10 @@ test('from cluster version 4, a compaction can discard the last change, and with
     assert.equal(open({}, storage).machine.stateHash(), machine.stateHash());
   }
 });
+
+test('the databases that head their prefixes do not count against the limit', () => {
+  const store = new Redis();
+  fill(store, 240, (at) => `redis/${at % 2}/p${at % 24}:${at}`, 10);
+  const { prefixes } = measure(store, { depth: 1 });
+  assert.equal(prefixes.filter(({ level }, at) => (prefixes[at + 1]?.level ?? 0) <= level).length, 10);
+});
