@@ -113,6 +113,8 @@ export interface Access {
   readonly user: string | null;
   /** The ID of the token with which the caller is logged in. */
   readonly token: string | null;
+  /** The version of users and roles. Only administrators get it. */
+  readonly version?: number | undefined;
   readonly users: readonly User[];
   readonly roles: readonly Role[];
   readonly quotas: readonly Quota[];

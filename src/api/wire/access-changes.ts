@@ -99,6 +99,8 @@ export function accessFailure(change: AccessChange, status: OpStatus): KvraftErr
   if (status === 'exists' && change.action === 'set-user')
     return new KvraftError('EXISTS', `user ${quoted(change.user)} already exists`);
   if (status === 'exists' && change.action === 'set-settings') return databasesInUse();
+  if (status === 'version-mismatch')
+    return new KvraftError('VERSION_MISMATCH', 'another client has changed the users or roles');
   if (status === 'not-applied') return notApplied(change);
   return new KvraftError('INTERNAL', `the server rejected the change with status ${status}`);
 }

@@ -48,6 +48,8 @@ export interface AccessPage {
   readonly on: boolean;
   /** The client's user name, or null if it is anonymous. */
   readonly user: string | null;
+  /** The version of users and roles, on which a change can depend. Only administrators get it. */
+  readonly version?: number;
   readonly roles: readonly ShownRole[];
   readonly users: readonly ShownUser[];
   readonly quotas: readonly ShownQuota[];

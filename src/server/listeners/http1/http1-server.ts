@@ -24,6 +24,9 @@ const keepMsMax = 75_000;
 /** The limit on pipelined requests, each of which takes several kilobytes. A client that exceeds it is disconnected. */
 const aheadMax = 64;
 
+/** Node.js's default is too small for the longest key, which takes 24 KiB when it is percent-encoded. */
+const headBytesMax = 32 * 1_024;
+
 /** The statuses for Node.js parser errors that are not reported as 400. */
 const inputStatuses: Readonly<Record<string, string>> = {
   HPE_HEADER_OVERFLOW: '431 Request Header Fields Too Large',
@@ -73,6 +76,7 @@ export class Http1Server {
       // curl and Java offer `h2c` with ordinary requests, which must still be served.
       shouldUpgradeCallback: ({ headers }) =>
         webSocketBytesMax !== undefined && headers.upgrade?.toLowerCase() === 'websocket',
+      maxHeaderSize: headBytesMax,
       keepAliveTimeout: keepMsMax,
       headersTimeout: receiveMsMax,
       requestTimeout: receiveMsMax,

@@ -4,6 +4,7 @@ import { limits } from '../../../common/limits.ts';
 import { makeToken } from '../../../common/token.ts';
 import type { AccessChange } from '../../../api/access-change.ts';
 import { EVICTION_POLICIES } from '../../../api/eviction-policies.ts';
+import { defined } from '../../../base/defined.ts';
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
 import { escapeBytes, unescapeBytes } from '../../listeners/escaped-bytes.ts';
 import { tokenOf, type Principal } from '../../service/access/principal.ts';
@@ -64,6 +65,7 @@ const rule = made(text, (written) =>
   checkedRule(withPattern(written, (pattern) => unescapeBytes(encodeUtf8(pattern)))),
 );
 const rules = optional(list(rule, limits.roleRulesMax));
+const ifVersion = optional(whole(0));
 const limit = optional(whole(0, Number.MAX_SAFE_INTEGER - 1));
 
 /** Names are in the body, because browsers and proxies would change one such as `..` in a path. */
@@ -74,6 +76,7 @@ const changeShape = operation({
     when: optional(oneOf('absent', 'present')),
     roles: optional(roleNames),
     password: optional(orNull(made(text, checkedPassword))),
+    ifVersion,
   }),
   'remove-user': record({ op: oneOf('remove-user'), user }),
   'set-role': record({
@@ -87,8 +90,9 @@ const changeShape = operation({
     deny: commands,
     allow: commands,
     rules,
+    ifVersion,
   }),
-  'remove-role': record({ op: oneOf('remove-role'), role }),
+  'remove-role': record({ op: oneOf('remove-role'), role, ifVersion }),
   'create-token': record({
     op: oneOf('create-token'),
     user,
@@ -124,6 +128,7 @@ const pageShape = record({
   isOn: flag,
   user: orNull(text),
   token: orNull(text),
+  version: optional(whole(0)),
   users: list(
     record({
       name: text,
@@ -201,7 +206,7 @@ export function accessRoutes(options: AccessRoutesOptions): readonly HttpRoute[]
       answers: {
         200: {
           about:
-            'a page; isOn is true if authentication is enabled, user and token identify the caller, and unnamed lists the anonymous clients of this server',
+            'a page; isOn is true if authentication is enabled, user and token identify the caller, version is for the ifVersion of a change, and unnamed lists the anonymous clients of this server',
           json: pageShape.schema,
         },
       },
@@ -237,6 +242,7 @@ function jsonOf(page: AccessPage, { login }: Principal): ShapeOf<typeof pageShap
     isOn: page.on,
     user: page.user,
     token: tokenOf(login),
+    version: page.version,
     users: page.users.map(({ tokens, ...user }) => ({
       ...user,
       acceptsAnyPassword: user.acceptsAnyPassword,
@@ -287,10 +293,17 @@ class Changing {
   }
 
   begin(request: ShapeOf<typeof changeShape>): void {
+    const condition = defined({ version: 'ifVersion' in request ? request.ifVersion : undefined });
     switch (request.op) {
       case 'set-user': {
         const { user, when, roles, password } = request;
-        const change = { action: 'set-user', user, ...(when && { when }), ...(roles && { roles }) } as const;
+        const change = {
+          action: 'set-user',
+          user,
+          ...(when && { when }),
+          ...(roles && { roles }),
+          ...condition,
+        } as const;
         if (typeof password === 'string') return this.#setPassword(change, password);
         return this.#apply(password === null ? { ...change, password } : change);
       }
@@ -318,10 +331,10 @@ class Changing {
           ...(allow.length > 0 && { allow: [...new Set(allow)] }),
           ...(rules.length > 0 && { rules }),
         };
-        return this.#apply({ action: request.op, role, grants });
+        return this.#apply({ action: request.op, role, grants, ...condition });
       }
       case 'remove-role':
-        return this.#apply({ action: request.op, role: request.role });
+        return this.#apply({ action: request.op, role: request.role, ...condition });
       case 'create-token': {
         const { id, hash, text: token } = makeToken();
         const { user, ttl: ttlMs = 0, label } = request;

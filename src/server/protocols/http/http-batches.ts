@@ -4,7 +4,8 @@ import type { Fence, KeyOp } from '../../../api/ops.ts';
 import { Oversized, type WriteResult } from '../../service/kv-service.ts';
 import { batchFailureOf } from '../../../api/wire/op-failures.ts';
 import type { HttpExchange } from './http-exchange.ts';
-import { duration, keyBytes, version } from './http-json-fields.ts';
+import { restore } from './http-fields.ts';
+import { duration, fence, keyBytes, version } from './http-json-fields.ts';
 import { route, type HttpRoute } from './http-route.ts';
 import {
   flag,
@@ -21,6 +22,10 @@ import { givenValue, valueFields } from './http-values.ts';
 import { deadlineOf, type HttpStore } from './http-store.ts';
 
 const KIB = 1_024;
+
+type Sizes = Pick<HttpStore['settings'], 'keyBytesMax' | 'valueBytesMax'>;
+
+const CEILINGS: Sizes = { keyBytesMax: limits.keyBytesCeiling, valueBytesMax: limits.valueBytesCeiling };
 
 const step = operation({
   put: record({
@@ -40,7 +45,7 @@ const step = operation({
 
 const batch = record({
   operations: list(step, limits.httpBatchOpsMax),
-  fence: optional(record({ lock: keyBytes, token: version })),
+  fence,
 });
 
 type Step = ShapeOf<typeof step>;
@@ -71,9 +76,8 @@ function opOf(step: Step, path: string): KeyOp {
   }
 }
 
-/** Returns an error if the operation's key or value exceeds this server's limits, otherwise null. */
-function excessOf(op: KeyOp, index: number, { settings }: HttpStore): KvraftError | null {
-  const { keyBytesMax, valueBytesMax } = settings;
+/** Returns an error if the operation's key or value exceeds the limits, otherwise null. */
+function excessOf(op: KeyOp, index: number, { keyBytesMax, valueBytesMax }: Sizes): KvraftError | null {
   const valueBytes = 'value' in op ? op.value.length : 0;
   if (op.key.length <= keyBytesMax && valueBytes <= valueBytesMax) return null;
   const message = `operation ${index} is too large: the limits are ${keyBytesMax} bytes for a key and ${valueBytesMax} bytes for a value`;
@@ -85,11 +89,12 @@ function excessOf(op: KeyOp, index: number, { settings }: HttpStore): KvraftErro
 function execute(
   ops: readonly KeyOp[],
   fence: Fence | undefined,
+  sizes: Sizes,
   options: HttpStore,
   exchange: HttpExchange,
 ): void {
   for (const [index, op] of ops.entries()) {
-    const excess = excessOf(op, index, options);
+    const excess = excessOf(op, index, sizes);
     if (excess !== null) throw excess;
   }
   const answer = (results: readonly WriteResult[]): void => {
@@ -109,6 +114,8 @@ function execute(
 
 /** The route for atomic batches. */
 export function batchRoute(options: HttpStore): HttpRoute {
+  const sizesOf = (query: { readonly restore: boolean }): Sizes =>
+    query.restore ? CEILINGS : options.settings;
   return route({
     name: 'writeBatch',
     method: 'POST',
@@ -116,6 +123,7 @@ export function batchRoute(options: HttpStore): HttpRoute {
     about: 'Applies all operations atomically. If one fails, none is applied and the error gives its index',
     needs: 'read',
     needsCapacity: true,
+    query: { restore },
     body: {
       shape: batch,
       example: {
@@ -125,7 +133,7 @@ export function batchRoute(options: HttpStore): HttpRoute {
         ],
       },
       // Base64 adds a third, and a batch can contain several values.
-      bytesMax: () => 2 * options.settings.valueBytesMax + 512 * KIB,
+      bytesMax: (query) => 2 * sizesOf(query).valueBytesMax + 512 * KIB,
     },
     answers: {
       200: {
@@ -133,10 +141,10 @@ export function batchRoute(options: HttpStore): HttpRoute {
         json: record({ versions: list(whole(0), Infinity) }).schema,
       },
     },
-    answer(exchange, { body: { operations, fence } }) {
+    answer(exchange, { query, body: { operations, fence } }) {
       const ops = operations.map((step, at) => opOf(step, `operations[${at}]`));
       if (ops.length === 0) return exchange.answerJson({ versions: [] });
-      execute(ops, fence, options, exchange);
+      execute(ops, fence, sizesOf(query), options, exchange);
     },
   });
 }

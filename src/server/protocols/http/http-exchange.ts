@@ -27,6 +27,7 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   UNAUTHENTICATED: 401,
   PERMISSION_DENIED: 403,
   NOT_FOUND: 404,
+  COMPACTED: 410,
   NOT_A_NUMBER: 409,
   WRONG_TYPE: 409,
   LEASE_LOST: 409,

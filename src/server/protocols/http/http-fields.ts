@@ -95,3 +95,17 @@ export const word = (
   schema,
   read: (text) => text,
 });
+
+export const at: QueryField<number | undefined> = {
+  about: 'read from the history, as of this version; a time to live is what would remain now, or 1 ms',
+  schema: { type: 'integer', minimum: 0 },
+  read(text) {
+    if (text === undefined) return text;
+    if (/^\d{1,16}$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
+    throw invalid(`at must be a version, not ${text}`);
+  },
+};
+
+export const restore = isAsked(
+  'accept keys and values of any size that some protocol can store, to write back existing data',
+);

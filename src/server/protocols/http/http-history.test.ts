@@ -56,3 +56,26 @@ test('reading the history of a key requires read permission', async (t) => {
   const headers = { authorization: `Basic ${Buffer.from('app:pässword').toString('base64')}` };
   assert.equal((await ask('GET', '/v1/history/secrets%2Fa', { headers })).status, 403);
 });
+
+test('keys and lists can be read at an earlier version, with their flags and what remains of their TTL', async (t) => {
+  const { ask, service } = await start(t);
+  service.machine.upgrade(2, service.stampMs);
+  const operations = ['a', 'b', 'c'].map((key) => ({ op: 'put', key, value: 'old', flags: 7, ttl: 60 }));
+  const headers = { 'content-type': 'application/json' };
+  await ask('POST', '/v1/batch', { headers, body: JSON.stringify({ operations }) });
+  await ask('DELETE', '/v1/keys/a');
+  service.stampMs += 1_500;
+  const past = await ask('GET', '/v1/keys/a?at=3');
+  assert.deepEqual(
+    [await past.text(), past.headers.get('kvraft-flags'), past.headers.get('kvraft-ttl-ms')],
+    ['old', '7', '58500'],
+  );
+  assert.deepEqual(await (await ask('GET', '/v1/keys?at=3&end=b&exact=true')).json(), {
+    keys: [{ key: 'a', version: 1, flags: 7, ttlMs: 58_500 }],
+    next: null,
+    version: 3,
+    isPartial: false,
+  });
+  for (const query of ['at=3&count=true', 'at=3&delimiter=/', 'end=b&delimiter=/', 'at=-1', 'at=99'])
+    assert.equal((await ask('GET', `/v1/keys?${query}`)).status, 400, query);
+});

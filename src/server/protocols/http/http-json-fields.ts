@@ -2,7 +2,7 @@
 import { invalid } from '../../../common/errors.ts';
 import { unescapeBytes } from '../../listeners/escaped-bytes.ts';
 import { ttlMsOf } from './http-key-requests.ts';
-import { made, optional, text, whole, type Shape } from './http-shapes.ts';
+import { made, optional, record, text, whole, type Shape } from './http-shapes.ts';
 
 /** A key prefix, optionally percent-encoded as in a path. Unescaped characters are encoded as UTF-8. */
 export const prefixBytes: Shape<string> = made(text, (written) =>
@@ -21,6 +21,8 @@ export const duration: Shape<number> = {
 };
 
 export const version = whole(1);
+
+export const fence = optional(record({ lock: keyBytes, token: version }));
 
 /** A lease's TTL, which must be finite. */
 export const leaseTtl: Shape<number> = made(optional(duration), (ttlMs = DEFAULT_TTL_MS) => {

@@ -1,5 +1,6 @@
 import { invalid } from '../../../common/errors.ts';
 import {
+  at,
   consistency,
   fenceHeader,
   lease,
@@ -15,7 +16,7 @@ import { limitOf } from './http-key-requests.ts';
 import { HttpKeys } from './http-keys.ts';
 import { HttpLists, pageKeysMax, type ListQuery } from './http-lists.ts';
 import { route, type HttpRoute, type QueryField } from './http-route.ts';
-import { list, optional, orNull, record, text, whole } from './http-shapes.ts';
+import { flag, list, optional, orNull, record, text, whole } from './http-shapes.ts';
 import type { HttpStore } from './http-store.ts';
 import { storedFields } from './http-values.ts';
 
@@ -45,7 +46,7 @@ export function keyRoutes(options: HttpStore): readonly HttpRoute[] {
       needs: 'read',
       needsCapacity: true,
       parameter,
-      query: { consistency },
+      query: { consistency, at },
       headers: { 'If-None-Match': 'quoted versions that the client has cached' },
       answers: {
         200: {
@@ -55,11 +56,13 @@ export function keyRoutes(options: HttpStore): readonly HttpRoute[] {
             ETag,
             'Kvraft-Collection': 'the type of a Redis collection, which the body then only describes',
             'Kvraft-Ttl': 'the remaining time to live in seconds; absent if the key does not expire',
+            'Kvraft-Ttl-Ms': 'the same in milliseconds',
+            'Kvraft-Flags': 'the memcached flags; absent if they are 0',
           },
         },
         304: { about: 'the cached version is current', headers: { ETag } },
       },
-      answer: (exchange, { parameter: key, query }) => keys.get(key, query.consistency, exchange),
+      answer: (exchange, { parameter: key, query }) => keys.get(key, query, exchange),
     }),
     route({
       name: 'writeKey',
@@ -181,6 +184,8 @@ const page = record({
   ),
   folders: optional(list(record({ prefix: text, count: optional(whole(1)) }), Infinity)),
   next: orNull(text),
+  version: optional(whole(0)),
+  isPartial: optional(flag),
 });
 const count = record({ count: whole(0) });
 
@@ -198,10 +203,14 @@ function listRoutes(options: HttpStore): readonly HttpRoute[] {
       query: {
         prefix,
         start: bytes('the first key, or `next` from the previous page'),
+        end: word('the key before which the list ends'),
         limit,
         consistency,
+        at,
         details: isAsked('include the creation version, number of changes, size, ttl and lease of each key'),
-        exact: isAsked('include the memcached flags of each key, and its ttl in milliseconds'),
+        exact: isAsked(
+          'include the memcached flags of each key, its ttl in milliseconds, the version of the store, and whether permissions leave out keys',
+        ),
         values: valuesField,
         delimiter: bytes('group keys that contain this delimiter after the prefix into folders'),
         separators: bytes('like delimiter, but each of these punctuation characters ends a folder name'),
@@ -215,10 +224,14 @@ function listRoutes(options: HttpStore): readonly HttpRoute[] {
           json: { anyOf: [page.schema, count.schema] },
         },
       },
-      answer: (exchange, { query }) =>
-        query.count
-          ? lists.count(query, exchange)
-          : lists.list({ ...query, delimiters: delimitersOf(query) }, exchange),
+      answer(exchange, { query }) {
+        const isGrouped = query.delimiter !== '' || query.separators !== '';
+        if (query.at !== undefined && (query.count || isGrouped))
+          throw invalid('at applies neither to counts nor to folders');
+        if (query.end !== undefined && isGrouped) throw invalid('end does not apply to folders');
+        if (query.count) lists.count(query, exchange);
+        else lists.list({ ...query, delimiters: delimitersOf(query) }, exchange);
+      },
     }),
     route({
       name: 'deleteKeys',

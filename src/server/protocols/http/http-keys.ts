@@ -18,10 +18,14 @@ export class HttpKeys {
     this.#options = options;
   }
 
-  get(key: string, isStale: boolean, exchange: HttpExchange): void {
+  get(
+    key: string,
+    { consistency: isStale, at }: { readonly consistency: boolean; readonly at: number | undefined },
+    exchange: HttpExchange,
+  ): void {
     checkKey(key);
     const answer = (view: ReadView): void => {
-      const record = view.get(key);
+      const record = at === undefined ? view.get(key) : pastRecord(view, key, at);
       if (record === undefined) exchange.fail(new KvraftError('NOT_FOUND', 'key not found'));
       else if (exchange.hasCapacity(record.value.length)) answerRead(record, view.stampMs, exchange);
     };
@@ -114,6 +118,10 @@ export function checkKey(key: string, bytesMax: number = limits.keyBytesCeiling)
     throw new Oversized('keyBytesMax', `a key of ${key.length} bytes exceeds the limit of ${bytesMax}`, key);
 }
 
+function pastRecord(view: ReadView, key: string, at: number): ReadRecord | undefined {
+  return view.getAll([key], at, (record) => record && { ...record, expiresAtMs: view.endsAtMs(record) })[0];
+}
+
 /** Write statuses which mean that the key was not in the expected state. */
 const conflicts: ReadonlySet<WriteResult['status']> = new Set(['not-found', 'version-mismatch', 'exists']);
 
@@ -123,18 +131,20 @@ const otherVersion = (version: number): KvraftError =>
   new KvraftError('VERSION_MISMATCH', `the key has version ${version}`, { version });
 
 function answerRead(
-  { value, version, expiresAtMs, collection }: ReadRecord,
+  { value, version, flags, expiresAtMs, collection }: ReadRecord,
   stampMs: number,
   exchange: HttpExchange,
 ): void {
   const conditions = new HttpConditions(exchange.headers);
   if (!conditions.matches(version)) return exchange.fail(otherVersion(version));
+  const ttlMs = Math.max(1, Math.ceil(expiresAtMs - stampMs));
   const headers = {
     ETag: etagOf(version),
     // Caches can store the value, but must revalidate it on every use.
     'Cache-Control': 'no-cache',
     ...(collection && { 'Kvraft-Collection': collection }),
-    ...(expiresAtMs === 0 ? {} : { 'Kvraft-Ttl': Math.max(1, Math.ceil((expiresAtMs - stampMs) / 1_000)) }),
+    ...(flags !== 0 && { 'Kvraft-Flags': flags }),
+    ...(expiresAtMs !== 0 && { 'Kvraft-Ttl': Math.ceil(ttlMs / 1_000), 'Kvraft-Ttl-Ms': ttlMs }),
   };
   if (conditions.isKnown(version)) return exchange.answer(304, headers, null);
   // Copy the value: the store's buffer is valid only during this event-loop iteration.

@@ -23,6 +23,10 @@ const DELETED_MAX = 500;
 export interface ListQuery extends Pick<FolderQuery, 'only' | 'countMax'> {
   readonly prefix: string;
   readonly start: string;
+  /** Exclusive. */
+  readonly end?: string | undefined;
+  /** An earlier version to read. */
+  readonly at?: number | undefined;
   readonly limit: number;
   readonly consistency: boolean;
   /** If empty, keys are not grouped into folders. */
@@ -47,13 +51,17 @@ export class HttpLists {
   list(query: ListQuery, exchange: HttpExchange): void {
     this.#read(query, exchange, (scan, stampMs) => {
       if (query.delimiters.length > 0) return this.#listFolders(query, scan, stampMs, exchange);
-      const { limit, details: withFacts, values } = query;
+      const { limit, details: withFacts, values, at } = query;
       const page = { limit, bytesMax: pageBytesMax, keysOnly: values === undefined, withFacts };
       this.#inChunks(exchange, () => {
-        const { entries, next } = scan.page({ ...boundsOf(query), ...page });
+        const { entries, next } = scan.page(
+          { ...boundsOf(query), ...page },
+          at === undefined ? undefined : { at },
+        );
         exchange.answerJson({
           keys: entries.map((entry) => rowOf(entry, entry.record.value, query, scan, stampMs)),
           next: next === null ? null : escapeBytes(next),
+          ...(query.exact && { version: at ?? scan.version, isPartial: !scan.isComplete }),
         });
         return false;
       });
@@ -62,7 +70,7 @@ export class HttpLists {
 
   /** Responds with the number of keys. */
   count(
-    query: Pick<ListQuery, 'prefix' | 'start' | 'consistency' | 'countMax'>,
+    query: Pick<ListQuery, 'prefix' | 'start' | 'end' | 'consistency' | 'countMax'>,
     exchange: HttpExchange,
   ): void {
     const { countMax = Infinity } = query;
@@ -139,7 +147,7 @@ export class HttpLists {
 
   /** Calls back once the local state may be read, if the client may read any key at all. */
   #read(
-    query: Pick<ListQuery, 'prefix' | 'start' | 'consistency'>,
+    query: Pick<ListQuery, 'prefix' | 'start' | 'end' | 'consistency'>,
     exchange: HttpExchange,
     done: (scan: Scan, stampMs: number) => void,
   ): void {
@@ -186,13 +194,14 @@ function rowOf(
 
 const NOTHING = new Uint8Array(0);
 
-const boundsOf = ({
-  prefix,
-  start,
-}: Pick<ListQuery, 'prefix' | 'start'>): { start: string; readonly end: string | null } => ({
-  start: start > prefix ? start : prefix,
-  end: prefixEnd(prefix),
-});
+function boundsOf({ prefix, start, end }: Pick<ListQuery, 'prefix' | 'start' | 'end'>): {
+  start: string;
+  readonly end: string | null;
+} {
+  const [first, last] = [start > prefix ? start : prefix, prefixEnd(prefix)];
+  if (end === undefined || (last !== null && last < end)) return { start: first, end: last };
+  return { start: first, end: end > first ? end : first };
+}
 
 /** Adds the number of keys that were already deleted to an error, whose outcome then becomes unknown. */
 function stopped(deleted: number, error: KvraftError): KvraftError {

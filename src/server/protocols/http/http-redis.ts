@@ -14,12 +14,12 @@ import { NO_SUCH_DATABASE } from '../../../state/redis/arguments.ts';
 import { namedKeys } from '../../../state/redis/table.ts';
 import { failureOf } from '../../../api/wire/op-failures.ts';
 import type { Admission } from '../../listeners/admission.ts';
-import type { ReadView } from '../../service/kv-service.ts';
+import type { ReadView, WriteResult } from '../../service/kv-service.ts';
 import { blockFault, isReadOnly } from '../redis-block.ts';
 import { RedisReads } from '../redis-reads.ts';
 import type { HttpExchange } from './http-exchange.ts';
-import { consistency } from './http-fields.ts';
-import { version } from './http-json-fields.ts';
+import { at, consistency, restore } from './http-fields.ts';
+import { fence, version } from './http-json-fields.ts';
 import { route, type HttpRoute } from './http-route.ts';
 import { list, optional, record, text, whole, type Shape } from './http-shapes.ts';
 import { read, write, type HttpStore } from './http-store.ts';
@@ -41,11 +41,14 @@ const argument: Shape<string> = {
       : fromJson(text.read(value, path)),
 };
 
+const valueBytesMax = ({ settings }: RedisStore, isRestore: boolean): number =>
+  isRestore ? limits.valueBytesCeiling : settings.redisValueBytesMax;
+
 /** The body is in memory twice while it is parsed, as bytes and as text. */
-const bodyBytesMax = ({ settings, service }: RedisStore): number =>
+const bodyBytesMax = (store: RedisStore, isRestore: boolean): number =>
   Math.min(
-    2 * settings.redisValueBytesMax + 1_024 * 1_024,
-    Math.floor(service.store.settings.redisRequestMemoryBytesMax / 2),
+    2 * valueBytesMax(store, isRestore) + 1_024 * 1_024,
+    Math.floor(store.service.store.settings.redisRequestMemoryBytesMax / 2),
   );
 
 export const redisRoute = (store: RedisStore): HttpRoute =>
@@ -56,15 +59,16 @@ export const redisRoute = (store: RedisStore): HttpRoute =>
     about: 'Runs Redis data commands in one step, like MULTI and EXEC',
     needs: 'read',
     needsCapacity: true,
-    query: { consistency },
+    query: { consistency, at, restore },
     body: {
       shape: record({
         db: optional(whole(0, DATABASES_MAX - 1)),
         commands: list(list(argument, Infinity), limits.httpBatchOpsMax),
         ifVersion: optional(version),
+        fence,
       }),
       example: { commands: [['HGETALL', 'user:1']] },
-      bytesMax: () => bodyBytesMax(store),
+      bytesMax: (query) => bodyBytesMax(store, query.restore),
     },
     answers: {
       200: {
@@ -73,11 +77,11 @@ export const redisRoute = (store: RedisStore): HttpRoute =>
         json: { type: 'object', properties: { replies: { type: 'array' } }, required: ['replies'] },
       },
     },
-    answer(exchange, { query, body: { db = 0, commands, ifVersion } }) {
-      const request: RedisRequest = { database: db, resp: 2, commands, watched: [] };
-      const fault = blockFault(request, store.settings.redisValueBytesMax);
+    answer(exchange, { query, body: { db = 0, commands, ifVersion, fence } }) {
+      const request: RedisRequest = { database: db, resp: 2, commands, watched: [], at: query.at };
+      const fault = blockFault(request, valueBytesMax(store, query.restore));
       if (fault !== null) throw fault;
-      if (ifVersion === undefined && isReadOnly(request, store.service))
+      if ((ifVersion ?? fence) === undefined && isReadOnly(request, store.service))
         return read(
           store,
           exchange,
@@ -85,12 +89,14 @@ export const redisRoute = (store: RedisStore): HttpRoute =>
           (view) => answerRead(store, request, view, exchange, query.consistency),
           request,
         );
-      if (query.consistency) throw invalid('consistency=stale requires read-only commands without ifVersion');
+      if (query.consistency || query.at !== undefined)
+        throw invalid('consistency=stale and at require read-only commands without ifVersion or fence');
       const op = { op: 'redis', request: guarded(store, request, ifVersion) } as const;
-      write(store, exchange, [op], ([result]) => {
+      const done = ([result]: readonly [WriteResult, ...WriteResult[]]): void => {
         if (result.value !== undefined) answer(store, textOf(result.value), exchange);
         else exchange.fail(failureOf(op, result) as KvraftError);
-      });
+      };
+      write(store, exchange, [op], done, fence && { fence });
     },
   });
 

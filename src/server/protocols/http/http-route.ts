@@ -18,11 +18,11 @@ export interface QueryField<T = unknown> {
 export type QueryFields = Readonly<Record<string, QueryField>>;
 
 /** A JSON body that the router reads and validates before it calls the route. */
-export interface JsonBody<T = unknown> {
+export interface JsonBody<T = unknown, Query = Readonly<Record<string, unknown>>> {
   readonly shape: Shape<T>;
   readonly example: object;
   /** Defaults to 64 KiB. */
-  readonly bytesMax?: () => number;
+  bytesMax?(query: Query): number;
 }
 
 /** A body that the route receives itself. */
@@ -72,7 +72,7 @@ export interface HttpRoute<Q extends QueryFields = QueryFields, B = unknown> {
   readonly query?: Q;
   /** Maps the supported request headers to their descriptions. */
   readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: JsonBody<B> | BytesBody;
+  readonly body?: JsonBody<B, HttpRequest<Q, B>['query']> | BytesBody;
   /** The successful responses, by status. */
   readonly answers: Readonly<Record<number, HttpAnswer>>;
   /** Handles a request. A thrown `KvraftError` is sent as the response. */

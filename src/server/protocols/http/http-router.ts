@@ -76,7 +76,7 @@ export class HttpRouter {
     const { body } = route;
     if (body === undefined || !('shape' in body))
       return route.answer(exchange, { parameter, query, body: undefined });
-    exchange.receiveJson(body.bytesMax?.() ?? limits.httpJsonBytesMax, (value) =>
+    exchange.receiveJson(body.bytesMax?.(query) ?? limits.httpJsonBytesMax, (value) =>
       route.answer(exchange, { parameter, query, body: body.shape.read(value, 'body') }),
     );
   }

@@ -51,6 +51,7 @@ export function accessPage(
   return {
     on: access.isOn,
     user: user === '' ? null : user,
+    ...(seesAll && { version: access.version }),
     roles,
     users,
     quotas: shownQuotas,
