@@ -8,6 +8,9 @@ import { limits } from '../common/limits.ts';
 import type { PasswordHash } from '../common/password-hash.ts';
 import { isEvictionPolicy, type EvictionPolicy } from './eviction-policies.ts';
 import { isSettingChanges, type SettingChanges } from './settings.ts';
+import type { KeyRange } from './transaction.ts';
+
+export type { KeyRange };
 
 /** The key prefixes on which a role grants each permission. An empty prefix matches all keys. */
 export interface Grants {
@@ -39,12 +42,6 @@ export const DEFAULT_USER = 'default';
 
 /** The role that holds the rules of a user of ACL SETUSER or of a `redis.conf`. */
 export const ruleRoleOf = (user: string): string => `redis-acl/${user}`;
-
-/** The keys from `start` (inclusive) to `end` (exclusive). A null `end` means no upper bound. */
-export interface KeyRange {
-  readonly start: string;
-  readonly end: string | null;
-}
 
 export interface RangeGrant extends KeyRange {
   /** Unlike a prefix grant, `write` here does not include read permission. */

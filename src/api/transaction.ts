@@ -1,8 +1,10 @@
 /** A transaction is a set of reads and writes that is chosen by conditions and applied atomically. */
 
-import type { KeyRange } from './access-change.ts';
-
-export type { KeyRange } from './access-change.ts';
+/** The keys from `start` (inclusive) to `end` (exclusive). A null `end` means no upper bound. */
+export interface KeyRange {
+  readonly start: string;
+  readonly end: string | null;
+}
 
 /** Returns the range that contains only this key. */
 export const oneKey = (key: string): KeyRange => ({ start: key, end: `${key}\0` });

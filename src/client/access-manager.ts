@@ -227,7 +227,7 @@ async function changeAccess(
 }
 
 /** Lists users, roles and quotas, page by page. */
-async function* accessPages(sender: Sender, options: CallOptions): AsyncGenerator<AccessPage, void> {
+export async function* accessPages(sender: Sender, options: CallOptions): AsyncGenerator<AccessPage, void> {
   for (let after: string | null = ''; after !== null;) {
     const page = await pageFrom(sender, after, options);
     yield page;

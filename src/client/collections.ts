@@ -1,4 +1,4 @@
-/** Sends Redis commands through the typed client's connection, and compares and copies collections. */
+/** Sends Redis commands through the typed client's connection, and compares collections. */
 import { createHash } from 'node:crypto';
 import { textOf } from '../base/byte-strings.ts';
 import {
@@ -6,11 +6,9 @@ import {
   ReplyError,
   type RedisReply,
   type Commands,
-  type RedisKey,
   type Send,
 } from '../api/collections/commands.ts';
-import { readPages, readParts, withTimesOf, type Row, type Source } from '../api/collections/read.ts';
-import { CollectionWriter } from '../api/collections/write.ts';
+import { readParts, type Row, type Source } from '../api/collections/read.ts';
 import { KvraftError } from '../common/errors.ts';
 import type { Client, Fence } from './index.ts';
 import { KvClient } from './kv-client.ts';
@@ -88,51 +86,6 @@ export function comparable(type: Source['type'], row: Row): Row {
   // Versions of Redis print the same score with different digits.
   if (type === 'zset') return row.with(1, String(Number(row[1]?.replace('inf', 'Infinity'))));
   return type === 'stream' && row[0] === 'pending' ? row.with(4, '') : row;
-}
-
-/** Whether an earlier state of a hash has only fields whose time has passed by the Unix time `nowMs`. A copy of it would delete its destination. */
-export async function hasExpiredWhole(source: Source, nowMs: number): Promise<boolean> {
-  if (source.type !== 'hash') return false;
-  for await (const page of readPages(source))
-    if ((await withTimesOf(source, page)).some(([, , atMs = Infinity]) => Number(atMs) > nowMs)) return false;
-  return true;
-}
-
-interface Destination extends RedisKey {
-  readonly write: Send;
-  readonly replaces: boolean;
-  /** Called right before the last request. */
-  readonly ttlMs: () => number | null;
-  /** Leaves out the expiry times of a hash's fields. */
-  readonly persistsFields?: boolean;
-}
-
-/** Resolves with false if the source no longer exists, or the destination exists and is not to be replaced. */
-export async function copyCollection(source: Source, to: Destination): Promise<boolean> {
-  const writer = new CollectionWriter(to.write, to, source.type);
-  let isReadingMore = false;
-  try {
-    for await (const { rows: read, hasMore } of readParts(source)) {
-      const rows = to.persistsFields === true ? read.map((row) => row.slice(0, 2)) : read;
-      isReadingMore = false;
-      if (!hasMore) return await writer.finishWith(rows, to.ttlMs, to.replaces);
-      await writer.add(rows);
-      isReadingMore = true;
-    }
-  } finally {
-    // The writer handles its own failures.
-    if (isReadingMore) await writer.discard();
-  }
-  return false;
-}
-
-/** Copies the rows to the writer's temporary key, which the caller must finish or discard. Resolves with false if the source no longer exists. */
-export async function stageCollection(source: Source, writer: CollectionWriter): Promise<boolean> {
-  for await (const { rows, hasMore } of readParts(source)) {
-    await writer.add(rows);
-    if (!hasMore) return true;
-  }
-  return false;
 }
 
 /** The error for a command that needs the value of a key. */

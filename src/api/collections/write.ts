@@ -68,25 +68,40 @@ const ADD = { hash: 'HSET', list: 'RPUSH', set: 'SADD', zset: 'ZADD' } as const;
 const hasExpiryTimes = (type: CollectionType, rows: readonly Row[]): boolean =>
   type === 'hash' && rows.some(({ length }) => length > 2);
 
-/** One command for each distinct expiry time among the rows of a hash. */
-export function expiryCommands(key: string, rows: readonly Row[]): Commands {
+/** Later expiry times stay absolute, because they could exceed the limit once they are shifted. */
+const SHIFTED_MS_MAX = FIELD_EXPIRY_MS_MAX / 2;
+
+/** One command for each distinct expiry time among the rows of a hash. With `sinceMs`, a field gets the time that it had left then. */
+export function expiryCommands(key: string, rows: readonly Row[], sinceMs?: number): Commands {
   const byTime = new Map<number, string[]>();
   for (const [field = '', , time] of rows) {
     if (time === undefined) continue;
     const atMs = Math.min(Number(time), FIELD_EXPIRY_MS_MAX);
     if (byTime.get(atMs)?.push(field) === undefined) byTime.set(atMs, [field]);
   }
-  return Array.from(byTime, ([atMs, fields]) =>
-    ['HPEXPIREAT', key, String(atMs), 'FIELDS', String(fields.length)].concat(fields),
-  );
+  return Array.from(byTime, ([atMs, fields]) => {
+    const expiry =
+      sinceMs === undefined || atMs > SHIFTED_MS_MAX
+        ? ['HPEXPIREAT', key, String(atMs)]
+        : ['HPEXPIRE', key, ttlText(atMs - sinceMs)];
+    return expiry.concat('FIELDS', String(fields.length), fields);
+  });
 }
 
 /** The commands that add rows to a key. */
-export function commandsFor(type: CollectionType, key: string, rows: readonly Row[]): Commands {
+export function commandsFor(
+  type: CollectionType,
+  key: string,
+  rows: readonly Row[],
+  sinceMs?: number,
+): Commands {
   if (type === 'stream')
     return rows.map(([kind = '', ...args]) => streamRows[kind]?.[1](key, args) as string[]);
   if (hasExpiryTimes(type, rows))
-    return [['HSET', key].concat(rows.flatMap((row) => row.slice(0, 2))), ...expiryCommands(key, rows)];
+    return [
+      ['HSET', key].concat(rows.flatMap((row) => row.slice(0, 2))),
+      ...expiryCommands(key, rows, sinceMs),
+    ];
   return [[ADD[type], key].concat(rows.flatMap((row) => (type === 'zset' ? row.toReversed() : row)))];
 }
 
@@ -119,7 +134,8 @@ export class CollectionWriter {
     this.#partial = partialName(key.name);
   }
 
-  async add(rows: readonly Row[]): Promise<void> {
+  /** See `expiryCommands` for `sinceMs`. */
+  async add(rows: readonly Row[], sinceMs?: number): Promise<void> {
     const partial = this.#partial;
     const isFirst = !this.#isStarted;
     this.#isStarted = true;
@@ -134,7 +150,7 @@ export class CollectionWriter {
       ['EXISTS', partial],
       ...(isFirst && this.#type === 'stream' ? emptyStream : []),
       ...anchor,
-      ...commandsFor(this.#type, partial, rows),
+      ...commandsFor(this.#type, partial, rows, sinceMs),
       ...(this.#type === 'stream' ? this.#readCounts(rows) : []),
       ['PEXPIRE', partial, String(PARTIAL_TTL_MS)],
     );

@@ -1,18 +1,20 @@
 /**
  * A collection in an export file: one line for each part, such as
  * `{"key":"redis/0/user:1","collection":"hash","part":1,"elements":[["name","Ada"]]}`. All parts but the last have `"more":true`.
+ * If fields of a hash expire, `exportedAt` has the cluster's time, so that they get the time that they had left, as keys do.
  */
 import { bytesField } from './entry-json.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { lineError } from '../../common/input/text.ts';
 import {
+  call,
   redisKeyOf,
   toJson,
   type CollectionType,
   type RedisKey,
   type Send,
 } from '../collections/commands.ts';
-import { isOvertaken, readParts, type Part } from '../collections/read.ts';
+import { isOvertaken, readParts, type Part, type Row, type Source } from '../collections/read.ts';
 import { CollectionWriter } from '../collections/write.ts';
 
 export interface CollectionLine extends Part {
@@ -23,6 +25,8 @@ export interface CollectionLine extends Part {
   /** Counts from 1. */
   readonly part: number;
   readonly ttl: number | null;
+  /** The Unix time in milliseconds from which the expiry times of fields count. Without it, they are absolute. */
+  readonly exportedAt?: number;
 }
 
 /** Yields nothing if the key is no longer such a collection. The last line also gets the fields of `last`. */
@@ -41,9 +45,11 @@ export async function* collectionLines(
   const end = { version: last.version, ttl: last.ttl ?? undefined };
   let part = 0;
   try {
-    for await (const { rows, hasMore } of readParts({ ...(redisKeyOf(key) as RedisKey), type, send })) {
+    const source = { ...(redisKeyOf(key) as RedisKey), type, send };
+    for await (const { rows, hasMore } of readParts(source)) {
+      const exportedAt = await clusterTimeOf(source, rows);
       const elements = rows.map((row) => row.map(toJson));
-      yield `${JSON.stringify({ ...head, part: ++part, ...(hasMore ? { more: true } : end), elements })}\n`;
+      yield `${JSON.stringify({ ...head, part: ++part, ...(hasMore ? { more: true } : end), exportedAt, elements })}\n`;
     }
   } catch (error) {
     if (!isOvertaken(error)) throw error;
@@ -53,6 +59,23 @@ export async function* collectionLines(
         `${JSON.stringify(name)} was replaced while it was being exported`,
       );
   }
+}
+
+/** The cluster's clock, read from a field that expires. Undefined if there is none. A client's own clock could be wrong. */
+async function clusterTimeOf(
+  { type, send, database, name }: Source,
+  rows: readonly Row[],
+): Promise<number | undefined> {
+  const expiring = type === 'hash' ? rows.filter(({ length }) => length > 2) : [];
+  if (expiring.length === 0) return undefined;
+  const [field = '', , lastMs] = expiring.reduce((a, b) => (Number(b[2]) > Number(a[2]) ? b : a));
+  const asked = ['HPEXPIRETIME', 'HPTTL'].map((command) => [command, name, 'FIELDS', '1', field]);
+  const [[atMs], [leftMs]] = (await call(send, database, ...asked)) as readonly [
+    readonly [number],
+    readonly [number],
+  ];
+  // If the last field has expired meanwhile, so have the others.
+  return leftMs < 0 ? Number(lastMs) : atMs - leftMs;
 }
 
 /** Checks that each collection of a file is complete. */
@@ -91,11 +114,11 @@ export class CollectionLoader {
     this.#send = send;
   }
 
-  async apply({ key, type, rows, hasMore, ttl }: CollectionLine): Promise<void> {
+  async apply({ key, type, rows, hasMore, ttl, exportedAt }: CollectionLine): Promise<void> {
     const writer =
       this.#writers.get(key) ?? new CollectionWriter(this.#send, redisKeyOf(key) as RedisKey, type);
     this.#writers.set(key, writer);
-    await writer.add(rows);
+    await writer.add(rows, exportedAt);
     if (hasMore) return;
     await writer.finish(ttl, true);
     this.#writers.delete(key);

@@ -1,7 +1,7 @@
 /**
  * Parses a line of a load file, for `kvraft load` and for the console's import: `{"key": "k", "value": "v"}`, as `kvraft export` writes
  * it. `op` is `put` (the default), `append` or `delete`, `ttl` is in milliseconds, and `flags` are those of memcached clients. Binary
- * data is in `keyBase64` and `valueBase64`. `version` is ignored. `collections/lines.ts` describes the lines of Redis collections.
+ * data is in `keyBase64` and `valueBase64`. `version` is ignored. `collection-lines.ts` describes the lines of Redis collections.
  */
 import { collectionTypes, fromJson, redisKeyOf } from '../collections/commands.ts';
 import type { CollectionLine } from './collection-lines.ts';
@@ -41,6 +41,7 @@ const KNOWN_FOR_COLLECTION = new Set([
   'part',
   'more',
   'elements',
+  'exportedAt',
   'ttl',
   'version',
 ]);
@@ -100,7 +101,7 @@ const prefixed = (base: string, key: LineBytes): LineBytes =>
   typeof key === 'string' ? base + key : { base64: btoa(base + atob(key.base64)) };
 
 function parseCollection(
-  { collection, part = 1, more = false, elements, ttl }: Fields,
+  { collection, part = 1, more = false, elements, ttl, exportedAt }: Fields,
   key: string,
 ): CollectionLine {
   const type = collectionTypes.find((each) => each === collection);
@@ -112,6 +113,8 @@ function parseCollection(
     );
   if (!Number.isSafeInteger(part) || typeof more !== 'boolean')
     throw new Error('"part" must be an integer, and "more" true or false');
+  if (exportedAt !== undefined && (!Number.isSafeInteger(exportedAt) || (exportedAt as number) < 0))
+    throw new Error(`"exportedAt" must be a Unix time in milliseconds, got ${describe(exportedAt)}`);
   if (!Array.isArray(elements) || elements.length === 0)
     throw new Error('"elements" must be an array that is not empty');
   const rows = elements.map((element: unknown) => {
@@ -127,6 +130,7 @@ function parseCollection(
     hasMore: more,
     rows,
     ttl: (ttl ?? null) as number | null,
+    ...(exportedAt !== undefined && { exportedAt: exportedAt as number }),
   };
 }
 

@@ -1,4 +1,4 @@
-/** The prefix of the progress markers of loads (load-file.ts) and imports (import-notes.ts). */
+/** The prefix of the progress markers of loads (transfer/load.ts) and imports (import-notes.ts). */
 export const LOAD_PREFIX = '.kvraft/load/';
 
 /** The etcd id of the lease that expires the progress markers of imports: "kvraft" in ASCII, then 1. */

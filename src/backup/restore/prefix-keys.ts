@@ -1,11 +1,12 @@
 /** Compares the keys of an earlier state with those of a cluster, and writes them. */
 import { redisKeyOf, type RedisKey, type Send } from '../../api/collections/commands.ts';
+import { copyCollection, hasExpiredWhole } from '../../api/collections/copy.ts';
 import { isOvertaken } from '../../api/collections/read.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Client, Entry } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
-import { copyCollection, digestOf, hasExpiredWhole, redisOf } from '../../client/collections.ts';
+import { digestOf, redisOf } from '../../client/collections.ts';
 import { isQueueType, QueueCheck, type Finding } from './queue-check.ts';
 import type { KeySource, SavedKey } from './saved-keys.ts';
 import { settled, StagedQueues, type QueueKey } from './staged-queues.ts';

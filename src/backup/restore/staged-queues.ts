@@ -6,7 +6,7 @@ import { redisKeyOf, type RedisKey, type Send } from '../../api/collections/comm
 import type { Source } from '../../api/collections/read.ts';
 import { CollectionWriter, KEEP_ALIVE_MS } from '../../api/collections/write.ts';
 import { textOf } from '../../base/byte-strings.ts';
-import { stageCollection } from '../../client/collections.ts';
+import { stageCollection } from '../../api/collections/copy.ts';
 import type { SavedKey } from './saved-keys.ts';
 
 /** The limit for one request. A prefix with more collections is no single queue, and is written in parts. */

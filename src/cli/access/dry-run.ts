@@ -3,7 +3,6 @@ import type { AccessChange, UserChange } from '../../api/access-change.ts';
 import type { Op } from '../../api/ops.ts';
 import type { OpResult, OpStatus } from '../../api/replies.ts';
 import { assert } from '../../base/assert.ts';
-import { AccessManager, QuotaManager, SettingsManager } from '../../client/access-manager.ts';
 import type { AccessInfo, Client } from '../../client/index.ts';
 import { bytesText } from '../../client/input.ts';
 import { KvClient } from '../../client/kv-client.ts';
@@ -13,9 +12,7 @@ import { Access } from '../../state/access/access.ts';
 import { StateHash } from '../../state/format/state-hash.ts';
 import { MemoryStorage } from '../../state/values/memory-storage.ts';
 
-export type Managers = Pick<Client, 'access' | 'quotas' | 'settings'>;
-
-class TrialSender extends Sender {
+export class TrialSender extends Sender {
   readonly #client: Client;
 
   constructor(client: Client) {
@@ -29,15 +26,6 @@ class TrialSender extends Sender {
   }
 }
 
-export function trialOf(client: Client): Managers {
-  const sender = new TrialSender(client);
-  return {
-    access: new AccessManager(sender),
-    quotas: new QuotaManager(sender),
-    settings: new SettingsManager(sender),
-  };
-}
-
 async function statusOf(change: AccessChange, client: Client): Promise<OpStatus> {
   const info = await client.access.list();
   const copy = copyOf(info);
@@ -47,7 +35,9 @@ async function statusOf(change: AccessChange, client: Client): Promise<OpStatus>
   if (needsAdministrator && !copy.permissionsOf(info.user ?? '').mayAll('manage'))
     throw new KvraftError('PERMISSION_DENIED', 'this change needs the login of an administrator');
   if (change.action === 'set-settings' || change.action === 'set-quota') return 'ok';
-  if (change.action !== 'remove-quota') return copy.change(change as UserChange, 0);
+  // The copy has a version of its own.
+  if (change.action !== 'remove-quota')
+    return copy.change({ ...(change as UserChange), version: copy.version }, 0);
   const quotas = await client.quotas.list();
   return quotas.some(({ prefix }) => bytesText(prefix, 'a prefix') === change.prefix) ? 'ok' : 'not-found';
 }

@@ -1,8 +1,11 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { EVICTION_POLICIES } from '../../api/eviction-policies.ts';
+import { contentsOf, lossUnder } from '../../api/transfer/evictions.ts';
+import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { defined } from '../../base/defined.ts';
 import { lineText } from '../../base/escape.ts';
 import type { Bytes, CallOptions, QuotaInfo, QuotaOptions, Quotas, QuotaUse } from '../../client/index.ts';
+import { keyStoreOf } from '../../client/key-store.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { BYTES_RULE, bytesText, parseBytes } from '../../common/input/parse-bytes.ts';
 import { jsonOption } from '../keys/arguments.ts';
@@ -89,7 +92,7 @@ function addSet(session: ClientSession, quota: Command, verb: 'add' | 'set'): Co
         session,
         command,
         `${verb} the quota of ${prefixText(prefix)}`,
-        async ({ quotas }, options, names) => {
+        async ({ quotas }, options, names, client) => {
           const { keys, bytes, requests, evict, history, dryRun } = given;
           const limits = defined({ keys, bytes, requests, evict, history });
           const old = await quotaOf(quotas, names.prefix(prefix), options);
@@ -98,7 +101,11 @@ function addSet(session: ClientSession, quota: Command, verb: 'add' | 'set'): Co
               'EXISTS',
               'this prefix already has a quota: replace it with kvraft quota set',
             );
+          const store = keyStoreOf(client, options.signal);
+          const contents = evict && (await contentsOf(store, encodeUtf8(names.stored(prefix))));
+          const loss = contents && lossUnder(contents, limits);
           await quotas.set(names.prefix(prefix), { ...limits, ...options });
+          if (loss) printNotice(`warning: ${loss}`, given);
           const dropped = old === undefined ? [] : optionsOf(old).filter(([name]) => !(name in limits));
           const flags = dropped.map(([name, value]) => `--${name} ${value}`).join(' ');
           if (flags !== '')

@@ -1,7 +1,6 @@
 import type { Command } from 'commander';
 import { lineText } from '../../base/escape.ts';
 import type { Bytes, RangeInfo, RoleInfo } from '../../client/index.ts';
-import { KvraftError } from '../../common/errors.ts';
 import { jsonOption } from '../keys/arguments.ts';
 import { runOnKeys } from '../keys/command-keys.ts';
 import { databaseOption, type KeyNaming } from '../keys/key-naming.ts';
@@ -9,6 +8,7 @@ import { jsonBytes } from '../keys/output.ts';
 import type { ClientSession } from '../connection/session.ts';
 import { tableOf } from '../terminal/table.ts';
 import { change, changeCommand, collect } from './change.ts';
+import { liftOption } from './role-editor.ts';
 
 interface SetOptions {
   readonly read?: readonly string[];
@@ -27,12 +27,15 @@ export function registerRole(program: Command, session: ClientSession): void {
     .description('manage roles and their permissions');
 
   addSet(session, role, 'add').description('create a role');
-  addSet(session, role, 'set').description('create a role, or replace all permissions of an existing role');
+  addSet(session, role, 'set')
+    .addOption(liftOption())
+    .description('create a role, or replace all permissions of an existing role');
 
   changeCommand(session, role, 'remove')
     .alias('delete')
     .description('remove a role and revoke it from all users')
     .argument('<name>')
+    .addOption(liftOption())
     .action((name: string, _options: object, command: Command) =>
       change(
         session,
@@ -97,17 +100,19 @@ Examples:
         { read = [], write = [], manage = [], backup = false, deny = [], allow = [], rule = [] }: SetOptions,
         command: Command,
       ) =>
-        change(session, command, `${verb} the role ${name}`, async ({ access }, options, keys) => {
-          if (verb === 'add' && (await access.list(options)).roles.some((each) => each.name === name))
-            throw new KvraftError(
-              'EXISTS',
-              `role ${JSON.stringify(name)} already exists: replace it with kvraft role set`,
-            );
-          const stored = (prefixes: readonly string[]): string[] => prefixes.map((each) => keys.prefix(each));
-          const grants = { read: stored(read), write: stored(write), manage: stored(manage) };
-          await access.setRole(name, { ...grants, backup, deny, allow, rules: rule, ...options });
-          await keys.hint();
-        }),
+        change(
+          session,
+          command,
+          `${verb} the role ${name}`,
+          async ({ access }, options, keys) => {
+            const stored = (prefixes: readonly string[]): string[] =>
+              prefixes.map((each) => keys.prefix(each));
+            const grants = { read: stored(read), write: stored(write), manage: stored(manage) };
+            await access.setRole(name, { ...grants, backup, deny, allow, rules: rule, ...options });
+            await keys.hint();
+          },
+          { onlyCreates: verb === 'add' },
+        ),
     );
 }
 

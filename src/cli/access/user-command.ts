@@ -14,6 +14,7 @@ import { exitCodes } from '../../common/exit-codes.ts';
 import { readNewPassword } from '../terminal/secret-input.ts';
 import { tableOf } from '../terminal/table.ts';
 import { change, changeCommand, collect } from './change.ts';
+import { liftOption } from './role-editor.ts';
 
 interface AddOptions {
   readonly role?: readonly string[];
@@ -46,6 +47,7 @@ export function registerUser(program: Command, session: ClientSession): void {
     .description("replace a user's roles")
     .argument('<name>')
     .argument('[role...]')
+    .addOption(liftOption())
     .action((name: string, roles: string[], _options: object, command: Command) =>
       change(
         session,

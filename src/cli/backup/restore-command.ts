@@ -129,7 +129,7 @@ export function registerRestore(program: Command, session: ClientSession): void 
         ).catch((error: unknown) => {
           throw naming.inError(error);
         });
-        await printResult(
+        return printResult(
           session,
           result,
           { ...options, kept: replacing.kept, decidedBy: '--existing keep, --existing replace or --into' },

@@ -1,22 +1,8 @@
 import { Option, type Command } from 'commander';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
-import { planMerge } from '../../backup/restore/merge.ts';
-import { counted } from '../../base/counted.ts';
-import { lineText } from '../../base/escape.ts';
-import type { Client, Moment } from '../../client/index.ts';
-import { invalid, KvraftError } from '../../common/errors.ts';
-import { printNotice, reportError } from '../program/errors.ts';
-import { exitCodes } from '../../common/exit-codes.ts';
-import { atOption, jsonOption, parseLastingTtl } from '../keys/arguments.ts';
-import { runOnKeys, type CommandKeys } from '../keys/command-keys.ts';
-import { warningOfEvictions } from '../keys/evictions.ts';
-import { databaseOption } from '../keys/key-naming.ts';
-import { jsonBytes, writeVersion } from '../keys/output.ts';
-import { partsWithHistory, PastKeys } from '../keys/past-keys.ts';
-import { RESTORE_HINT, versionAt, versionBeforeDeletion } from '../keys/past.ts';
-import type { ClientSession } from '../connection/session.ts';
+import { partsWithHistory } from '../../api/transfer/history.ts';
+import { keyText, quotedKey, type KeyStore } from '../../api/transfer/key-store.ts';
 import {
-  nameOf,
   reversalOf,
   revert,
   undoPrefix,
@@ -26,7 +12,23 @@ import {
   type Undo,
   type Undone,
   type UndoRules,
-} from '../keys/undo.ts';
+} from '../../api/transfer/undo.ts';
+import { planMerge } from '../../backup/restore/merge.ts';
+import { PastKeys } from '../../backup/restore/past-keys.ts';
+import { bytesOf, encodeUtf8 } from '../../base/byte-strings.ts';
+import { counted } from '../../base/counted.ts';
+import type { Client, Moment } from '../../client/index.ts';
+import { asStored, keyStoreOf } from '../../client/key-store.ts';
+import { versionAt, versionBeforeDeletion } from '../../client/past.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
+import { printNotice, reportError } from '../program/errors.ts';
+import { exitCodes } from '../../common/exit-codes.ts';
+import { atOption, jsonOption, parseLastingTtl } from '../keys/arguments.ts';
+import { runOnKeys, type CommandKeys } from '../keys/command-keys.ts';
+import { warningOfEvictions } from '../keys/evictions.ts';
+import { databaseOption } from '../keys/key-naming.ts';
+import { jsonBytes, RESTORE_HINT, writeVersion } from '../keys/output.ts';
+import type { ClientSession } from '../connection/session.ts';
 import { adviceOf } from './conflict-advice.ts';
 import { allowMixingOption, fromClusterOption, identityOption, intoDatabaseOption } from './options.ts';
 import type { FlushOptions } from './undo-flush.ts';
@@ -37,7 +39,11 @@ interface UndoOptions extends UndoRules, FlushOptions {
   readonly flush?: true;
 }
 
-type Run = UndoOptions & { readonly signal: AbortSignal; readonly keys: CommandKeys };
+type Run = UndoOptions & {
+  readonly signal: AbortSignal;
+  readonly keys: CommandKeys;
+  readonly store: KeyStore;
+};
 type PrefixRun = Run & { readonly prefix: string; readonly to: Moment };
 
 export function registerUndo(program: Command, session: ClientSession): void {
@@ -87,15 +93,9 @@ export function registerUndo(program: Command, session: ClientSession): void {
         const undo = async (): Promise<number | void> => {
           const { flush, prefix = '', to } = options;
           if (flush) return (await import('./undo-flush.ts')).undoFlush(session, client, options, signal);
-          if (key !== undefined)
-            return runOnKey(session, client, keys.key(key), { ...options, signal, keys });
-          return runOnPrefix(session, client, {
-            ...options,
-            prefix: keys.prefix(prefix),
-            to: to as Moment,
-            signal,
-            keys,
-          });
+          const run = { ...options, signal, keys, store: keyStoreOf(client, signal) };
+          if (key !== undefined) return runOnKey(session, client, keys.key(key), run);
+          return runOnPrefix(session, client, { ...run, prefix: keys.prefix(prefix), to: to as Moment });
         };
         return options.dryRun ? undo() : warningOfEvictions(client, undo);
       });
@@ -119,28 +119,28 @@ function checkOptions(
 }
 
 const lineOf = ({ action, key }: Reversal, { json, keys }: Run): string =>
-  `${json ? JSON.stringify({ action, ...jsonBytes('key', keys.nameOf(key)) }) : `${action}\t${lineText(keys.nameOf(key))}`}\n`;
+  `${json ? JSON.stringify({ action, ...jsonBytes('key', bytesOf(keys.nameOf(key))) }) : `${action}\t${keyText(keys.nameOf(key))}`}\n`;
 
 const UNAVAILABLE_HINT = `choose a later version from kvraft history, or ${RESTORE_HINT}`;
 
-const lossText = (key: Uint8Array, reason: string, { keys }: Run): string =>
-  `cannot revert the Redis collection ${nameOf(keys.nameOf(key))}: ${reason}`;
+const lossText = (key: string, reason: string, { keys }: Run): string =>
+  `cannot revert the Redis collection ${quotedKey(keys.nameOf(key))}: ${reason}`;
 
 /** The version to revert a key to, and its value then. Returns null if the history has no change to revert. */
 async function targetOf(
   client: Client,
   key: string,
-  { to, signal }: Run,
+  { to, signal, store }: Run,
 ): Promise<{ readonly at: number; readonly before: PastValue | null } | null> {
   if (to !== undefined) {
     const at = typeof to === 'number' ? to : await versionAt(client, key, to, signal);
-    const value = await client.get(key, { signal, at });
-    return { at, before: value && { value, ttlMs: value.pastTtl ?? null } };
+    return { at, before: await store.get(encodeUtf8(key), at) };
   }
   const [change] = await client.history(key, { signal, limit: 1 });
   if (change === undefined) return null;
   const { version, previous, previousTtl = null } = change;
-  return { at: version - 1, before: previous && { value: previous, ttlMs: previousTtl } };
+  const facts = { ttlMs: previousTtl, readAtMs: store.clock.monotonicMs() };
+  return { at: version - 1, before: previous && asStored(previous, facts) };
 }
 
 async function runOnKey(
@@ -149,14 +149,15 @@ async function runOnKey(
   key: string,
   run: Run,
 ): Promise<number | void> {
-  const { json, signal, keys } = run;
+  const { json, signal, keys, store } = run;
   /** Reports a negative result. A thrown `COMPACTED` would have another exit code. */
   const refuse = (code: KvraftError['code'], message: string): number => {
     reportError(new KvraftError(code, message), json === true);
     return exitCodes.failed;
   };
   const name = JSON.stringify(keys.nameOf(key));
-  const now = await client.get(key, { signal });
+  const stored = encodeUtf8(key);
+  const now = await store.get(stored);
   const target = await targetOf(client, key, run);
   if (target === null) {
     // `hint` would not find a Redis key that has been deleted.
@@ -168,25 +169,29 @@ async function runOnKey(
   }
   if (target.before === null && now === null) await keys.hint(target.at);
   const undo = { ...run, at: target.at };
-  const reversal = await reversalOf(client, { key: Buffer.from(key), before: target.before, now }, undo);
+  const reversal = await reversalOf(store, { key: stored, before: target.before, now }, undo);
   if (reversal.action === 'unavailable')
     return refuse('WRONG_TYPE', `${lossText(reversal.key, reversal.reason, run)}; ${UNAVAILABLE_HINT}`);
-  if (run.dryRun) return session.write(lineOf(reversal, run));
+  if (run.dryRun) await session.write(lineOf(reversal, run));
   if (reversal.action === 'keep')
-    return refuse('EXISTS', `${name} exists, so --keep-newer has left it as it is`);
+    return refuse(
+      'EXISTS',
+      `${name} exists, so --keep-newer ${run.dryRun ? 'would leave' : 'has left'} it as it is`,
+    );
   if (reversal.action === 'expired')
     return refuse(
       'NOT_FOUND',
       `the earlier value of ${name} has expired; to bring it back, add --expired-ttl`,
     );
+  if (run.dryRun) return;
   const timer = setInterval(() => printNotice(`still working on ${name}`, run), PROGRESS_MS);
-  const written = await revert(client, reversal, undo).finally(() => clearInterval(timer));
+  const written = await revert(store, reversal, undo).finally(() => clearInterval(timer));
   if (reversal.action === 'delete') return session.write(json ? '{"deleted":true}\n' : 'OK deleted\n');
   // Redis commands report no version.
-  const entry = written ?? (await client.get(key, { signal }));
-  if (entry === null)
+  const version = written ?? (await client.get(key, { signal }))?.version;
+  if (version === undefined)
     return refuse('NOT_FOUND', `${name} was brought back, but has already expired or been deleted again`);
-  return writeVersion(session, { version: entry.version }, json);
+  return writeVersion(session, { version }, json);
 }
 
 async function runOnPrefix(session: ClientSession, client: Client, run: PrefixRun): Promise<void> {
@@ -201,59 +206,60 @@ async function runOnPrefix(session: ClientSession, client: Client, run: PrefixRu
     const time = to instanceof Date ? to.toISOString() : `${to.ago / 1_000} seconds ago`;
     printNotice(`using version ${undo.at}, as of ${time}`, run);
   }
-  const checkedAt = run.keepNewer ? await checkQueues(client, undo) : undefined;
-  const undone = await undoWithProgress(session, client, {
+  const { checkedAt, conflict = null } = run.keepNewer ? await checkQueues(client, undo) : {};
+  if (conflict !== null && !run.dryRun) throw new KvraftError('EXISTS', conflict);
+  const undone = await undoWithProgress(session, {
     ...undo,
+    prefix: encodeUtf8(prefix),
     ...(checkedAt !== undefined && { checkedAt }),
   });
   for (const skipped of undone.skipped)
     printNotice(
-      `skipped the prefix ${nameOf(run.keys.nameOf(skipped))}, whose history a quota turns off`,
+      `skipped the prefix ${quotedKey(run.keys.nameOf(skipped))}, whose history a quota turns off`,
       run,
     );
   if (Object.values(undone.counts).every((count) => count === 0)) await run.keys.hint(undo.at);
   await printSummary(session, undone, run);
+  if (conflict !== null)
+    throw new KvraftError('EXISTS', `without --dry-run, this would be refused: ${conflict}`);
   const count = undone.counts.unavailable;
   if (count > 0)
     throw new KvraftError('WRONG_TYPE', `${count} of the keys cannot be reverted: ${UNAVAILABLE_HINT}`);
 }
 
-/** Refuses to bring back a part of a queue. Returns the version that it has checked, or undefined if no key is a Redis key. */
-async function checkQueues(client: Client, undo: PrefixRun & Undo): Promise<number | undefined> {
-  const { prefix, at, signal, allowMixing, keys } = undo;
-  if (!prefix.startsWith(REDIS_PREFIX) && !REDIS_PREFIX.startsWith(prefix)) return undefined;
+/** Says why a part of a queue would come back, and which version it has checked. The result is empty if no key is a Redis key. */
+async function checkQueues(
+  client: Client,
+  undo: PrefixRun & Undo,
+): Promise<{ readonly checkedAt?: number; readonly conflict?: string | null }> {
+  const { prefix, at, signal, allowMixing, keys, store } = undo;
+  if (!prefix.startsWith(REDIS_PREFIX) && !REDIS_PREFIX.startsWith(prefix)) return {};
   const checkedAt = await versionAt(client, prefix, undefined, signal);
-  const { parts } = await partsWithHistory(client, prefix, signal);
+  const { parts } = await partsWithHistory(store, encodeUtf8(prefix));
   const warn = (warning: string): void => printNotice(`warning: ${keys.inMessage(warning)}`, undo);
   const advise = adviceOf(client, signal, {
     intoOther: (database, other) => `run kvraft undo --flush --to ${at} --db ${database} --into-db ${other}`,
   });
   const check = { client, signal, warn, advise, allowMixing, existing: 'keep' } as const;
   const { conflict } = await planMerge(check, new PastKeys(client, { prefix, parts, at, signal }));
-  if (conflict !== null && !undo.dryRun) throw new KvraftError('EXISTS', conflict);
-  if (conflict !== null) warn(`without --dry-run, this would be refused: ${conflict}`);
-  return checkedAt;
+  return { checkedAt, conflict };
 }
 
-async function undoWithProgress(
-  session: ClientSession,
-  client: Client,
-  undo: PrefixRun & PrefixUndo,
-): Promise<Undone> {
-  const inFlight = new Set<Uint8Array>();
+async function undoWithProgress(session: ClientSession, undo: Run & PrefixUndo): Promise<Undone> {
+  const inFlight = new Set<string>();
   let done = 0;
   const timer = setInterval(() => {
     const [oldest] = inFlight;
     printNotice(
-      `processed ${counted(done, 'key')}${oldest === undefined ? '' : `; working on ${nameOf(undo.keys.nameOf(oldest))}`}`,
+      `processed ${counted(done, 'key')}${oldest === undefined ? '' : `; working on ${quotedKey(undo.keys.nameOf(oldest))}`}`,
       undo,
     );
   }, PROGRESS_MS);
   try {
-    return await undoPrefix(client, undo, async (reversal) => {
+    return await undoPrefix(undo.store, undo, async (reversal) => {
       if (reversal.action === 'unavailable') printNotice(lossText(reversal.key, reversal.reason, undo), undo);
       inFlight.add(reversal.key);
-      const step = undo.dryRun ? session.write(lineOf(reversal, undo)) : revert(client, reversal, undo);
+      const step = undo.dryRun ? session.write(lineOf(reversal, undo)) : revert(undo.store, reversal, undo);
       await step.finally(() => inFlight.delete(reversal.key));
       done++;
     });

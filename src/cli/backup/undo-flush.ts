@@ -1,22 +1,19 @@
-/** `kvraft undo --flush`: a restore whose source is the history, or else the cluster's backup. */
+/** `kvraft undo --flush`: finds the flush that the options select, and prints the result. */
 import { largestOf, type Flush } from '../../api/redis/flushes.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { timeText } from '../../backup/archive/timelines.ts';
 import { backupFactsOf } from '../../backup/cluster-notes.ts';
-import { InterruptedMerge, planMerge, runMerge, type MergeRules } from '../../backup/restore/merge.ts';
-import { restoreKeys, type RestoreRequest, type RestoreResult } from '../../backup/restore/restore.ts';
+import { restoreFlushed } from '../../backup/restore/flushed.ts';
+import type { RestoreRequest } from '../../backup/restore/restore.ts';
 import { counted } from '../../base/counted.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { requireDatabase } from '../../client/databases.ts';
 import type { Client, Moment } from '../../client/index.ts';
-import { invalid, KvraftError, messageOf } from '../../common/errors.ts';
-import type { Reporter } from '../../common/reporter.ts';
+import { versionAt } from '../../client/past.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import type { ClusterOptions } from '../connection/contexts.ts';
 import type { ClientSession } from '../connection/session.ts';
 import { KeyNaming, type DatabaseOptions } from '../keys/key-naming.ts';
-import { partsWithHistory, PastKeys } from '../keys/past-keys.ts';
-import { versionAt, versionBeforeDeletion } from '../keys/past.ts';
-import { nameOf } from '../keys/undo.ts';
 import { adviceOf } from './conflict-advice.ts';
 import { pointOf } from './options.ts';
 import { findOwnBackup } from './own-backup.ts';
@@ -38,18 +35,12 @@ export interface FlushOptions
   readonly json?: true;
 }
 
-interface Request extends RestoreRequest, Pick<MergeRules, 'advise'> {
-  readonly prefix: string;
-  readonly reporter: Reporter;
-  readonly signal: AbortSignal;
-}
-
 export async function undoFlush(
   session: ClientSession,
   client: Client,
   options: FlushOptions,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<number> {
   const { json, intoDb } = options;
   if (intoDb !== undefined) await requireDatabase(client, intoDb, { signal });
   const flush = await (options.to === undefined ? findFlush : flushAt)(client, options, signal);
@@ -69,52 +60,12 @@ export async function undoFlush(
   };
   const optionsFor = (version: number): string =>
     `${db === undefined ? `--prefix ${shellWord(request.prefix)}` : `--db ${db}`} --to ${version}`;
-  const fromBackup = async (location: string): Promise<RestoreResult> => {
-    const { formerClusterIds = [] } = await backupFactsOf(client, signal);
-    const ownClusters = [client.clusterId, ...formerClusterIds];
-    return restoreKeys(client, location, { ...request, to: pointOf(to), ownClusters, optionsFor });
-  };
-  const restore = async (): Promise<RestoreResult> => {
-    const { backup } = options;
-    if (backup !== undefined)
-      return fromBackup(backup === true ? await findOwnBackup(client, options, signal) : backup);
-    try {
-      return { ...(await fromHistory(client, to, request)), takenAt: flush && timeText(flush.timeMs) };
-    } catch (error) {
-      // The history can also end while it is being read. The backup then continues where it has stopped.
-      if (!(error instanceof KvraftError && ['COMPACTED', 'WRONG_TYPE'].includes(error.code))) throw error;
-      return continueAfter(error, async () => {
-        const location = await findOwnBackup(client, options, signal).catch((cause: unknown) => {
-          throw new KvraftError('COMPACTED', `${messageOf(cause)}, with --backup`, { cause });
-        });
-        reporter.info("the history no longer has these keys, so they come from the cluster's backup");
-        return fromBackup(location);
-      });
-    }
-  };
-  const result = await restore().catch((error: unknown) => {
+  const ownBackup = (): Promise<string> => findOwnBackup(client, options, signal);
+  const source = { to, point: pointOf(to), flush, backup: options.backup, ownBackup, optionsFor };
+  const result = await restoreFlushed(client, source, request).catch((error: unknown) => {
     throw naming.inError(error);
   });
-  await printResult(session, result, { ...request, decidedBy: '--keep-newer or --into-db' }, naming);
-}
-
-/** The result or failure of `fromBackup` includes what the history has restored before it failed with `failure`. */
-async function continueAfter(
-  failure: KvraftError,
-  fromBackup: () => Promise<RestoreResult>,
-): Promise<RestoreResult> {
-  const { restored, facts } =
-    failure instanceof InterruptedMerge ? failure : { restored: 0, facts: failure.message };
-  const result = await fromBackup().catch((cause: unknown) => {
-    if (!(cause instanceof KvraftError)) throw cause;
-    const message = `the history no longer has these keys (${facts}); as for the backup: ${cause.message}`;
-    const outcome = failure.outcome === 'unknown' ? failure.outcome : cause.outcome;
-    throw new KvraftError(cause.code, message, { outcome, cause });
-  });
-  if (result.kind !== 'prefix') return result;
-  const { found } = result;
-  const same = { ...found.same, count: Math.max(0, found.same.count - restored) };
-  return { ...result, restored: result.restored + restored, found: { ...found, same } };
+  return printResult(session, result, { ...request, decidedBy: '--keep-newer or --into-db' }, naming);
 }
 
 async function recordedFlushes(
@@ -173,27 +124,3 @@ const flushText = ({ database, keys, user, timeMs, versionBefore }: Flush): stri
 
 const selectorOf = ({ database, versionBefore }: Flush, db: number | undefined): string =>
   `${db === undefined && database !== null ? `--db ${database} ` : ''}--to ${versionBefore}`;
-
-async function fromHistory(client: Client, to: Moment, request: Request) {
-  const { prefix, into, reporter, signal } = request;
-  const at = await versionBeforeDeletion(client, prefix, to, signal);
-  const { parts, skipped } = await partsWithHistory(client, prefix, signal);
-  reporter.info(`${request.dryRun ? 'reading' : 'restoring'} the history as of version ${at}`);
-  const warn = (warning: string): void => reporter.notice(`warning: ${warning}`);
-  for (const each of skipped)
-    warn(`skipping the prefix ${nameOf(each)}, whose history a quota turns off; --backup includes it`);
-  const progress = reporter.progress('restoring', 'keys');
-  const open = async (): Promise<PastKeys> => new PastKeys(client, { prefix, into, parts, at, signal });
-  const merge = { ...request, client, progress, warn, open, isInPlace: into === undefined };
-  const plan = await planMerge(merge, await open());
-  const { found, conflict, total } = plan;
-  if (found.missing.count + found.same.count + found.changed.count + found.expired === 0)
-    throw new KvraftError('NOT_FOUND', `version ${at} has no keys with the prefix ${JSON.stringify(prefix)}`);
-  const result = { location: 'history', versionsAbove: null, found, conflict };
-  if (request.dryRun) return { ...result, kind: 'prefix-preview', restored: total } as const;
-  return {
-    ...result,
-    kind: 'prefix',
-    restored: await runMerge(merge, plan).finally(() => progress.end()),
-  } as const;
-}

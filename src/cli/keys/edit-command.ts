@@ -12,6 +12,7 @@ import { runOnKeys } from './command-keys.ts';
 import { databaseOption, type KeyNaming } from './key-naming.ts';
 import { writeVersion } from './output.ts';
 import type { ClientSession } from '../connection/session.ts';
+import { KvClient } from '../../client/kv-client.ts';
 import { wrongType } from '../../client/collections.ts';
 import { temporaryDirectory } from '../../common/own-directories.ts';
 import { replaceFile } from '../../base/replace-file.ts';
@@ -132,7 +133,8 @@ async function write(
   const { version: ifVersion, flags, ttl, readAtMs } = seen;
   const leftMs = ttl === null ? null : Math.max(1, Math.ceil(ttl - (performance.now() - readAtMs)));
   const options = { signal, ifVersion, flags, ...(leftMs !== null && { ttl: leftMs }) };
-  return (await client.put(key, value, options)).version;
+  // Another protocol can have written a key or value that exceeds the limits for new ones.
+  return (await KvClient.bringingBack(client).put(key, value, options)).version;
 }
 
 const isConflict = (error: unknown): error is KvraftError =>

@@ -1,16 +1,18 @@
 import type { Command } from 'commander';
 import type { CollectionType } from '../../api/collections/commands.ts';
 import { readPages, type Source } from '../../api/collections/read.ts';
-import { bytesOf } from '../../base/byte-strings.ts';
+import { lossOf, sourceOf } from '../../api/transfer/history.ts';
+import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import { lineText } from '../../base/escape.ts';
 import type { Client, Entry, Moment } from '../../client/index.ts';
+import { keyStoreOf } from '../../client/key-store.ts';
+import { versionAt } from '../../client/past.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { atOption, consistency, jsonOption, staleOption } from './arguments.ts';
 import { wrongType } from '../../client/collections.ts';
 import { runOnKeys } from './command-keys.ts';
 import { databaseOption } from './key-naming.ts';
-import { entryJson, notFound } from './output.ts';
-import { lossOf, RESTORE_HINT, sourceOf, versionAt } from './past.ts';
+import { entryJson, notFound, RESTORE_HINT } from './output.ts';
 import type { ClientSession } from '../connection/session.ts';
 
 interface GetOptions {
@@ -48,7 +50,11 @@ export function registerGet(program: Command, session: ClientSession): void {
         if (entry.collection !== undefined) {
           if (version === undefined)
             return printCurrent(session, client, name, entry, entry.collection, signal);
-          return printPast(session, key, sourceOf(client, entry.keyBytes, entry.collection, signal, version));
+          return printPast(
+            session,
+            key,
+            sourceOf(keyStoreOf(client, signal), textOf(entry.keyBytes), entry.collection, version),
+          );
         }
         await session.write(entry.value);
         if (session.endsLines) await session.write('\n');
@@ -82,7 +88,7 @@ async function printCurrent(
   type: CollectionType,
   signal: AbortSignal,
 ): Promise<void> {
-  const pages = await printElements(session, sourceOf(client, keyBytes, type, signal));
+  const pages = await printElements(session, sourceOf(keyStoreOf(client, signal), textOf(keyBytes), type));
   if (pages > 1 && (await client.get(keyBytes, { signal }))?.version !== version)
     console.error(
       `kvraft: ${JSON.stringify(name)} changed while it was being read: elements may be missing or repeated`,

@@ -1,25 +1,23 @@
-import type { JsonBytes } from '../../api/collections/commands.ts';
 import { bytesField, entryFields } from '../../api/export/entry-json.ts';
-import { utf8OrNull } from '../../base/utf8.ts';
 import type { Entry } from '../../client/index.ts';
+import { jsonOf } from '../../client/key-store.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { KeyNaming } from './key-naming.ts';
 import type { ClientSession } from '../connection/session.ts';
 
-const toJson = (bytes: Uint8Array): JsonBytes =>
-  utf8OrNull(bytes) ?? { base64: Buffer.from(bytes).toString('base64') };
+export const RESTORE_HINT = 'use kvraft restore --to with a continuous backup';
 
 /** Encodes bytes as a JSON field: `name` for valid UTF-8, otherwise `nameBase64`. */
 export const jsonBytes = (name: string, bytes: Uint8Array): Record<string, string> =>
-  bytesField(name, toJson(bytes));
+  bytesField(name, jsonOf(bytes));
 
 export const entryJson = (
   { keyBytes, value, version, ttl, flags, collection }: Entry,
   naming = new KeyNaming(),
 ): object =>
   entryFields({
-    key: toJson(naming.nameOf(keyBytes)),
-    value: toJson(value),
+    key: jsonOf(naming.nameOf(keyBytes)),
+    value: jsonOf(value),
     collection,
     version,
     ttl,

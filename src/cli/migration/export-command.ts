@@ -1,31 +1,24 @@
 import { Option, type Command } from 'commander';
 import { WRITTEN_VERSIONS } from '../../api/redis/rdb/format.ts';
-import type { Send } from '../../api/collections/commands.ts';
-import { collectionLines } from '../../api/export/collection-lines.ts';
-import { isHidden } from '../../api/export/own-keys.ts';
 import type { ListpackForm } from '../../api/redis/rdb/packed.ts';
-import { prefixEnd } from '../../api/transaction.ts';
-import { textOf } from '../../base/byte-strings.ts';
+import { exportKeys, type Exported } from '../../api/transfer/export.ts';
+import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { counted } from '../../base/counted.ts';
-import { redisOf } from '../../client/collections.ts';
-import type { Client, Entry } from '../../client/index.ts';
+import type { Client } from '../../client/index.ts';
+import { keyStoreOf } from '../../client/key-store.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
 import { noProgress, type Progress } from '../../common/reporter.ts';
-import { KeyNames } from '../../migration/key-names.ts';
 import { etcdExportOptions } from './etcd-options.ts';
 import type { EtcdExportFlags } from './export-etcd.ts';
 import type { runRedisExport, RedisExportFlags } from './export-redis.ts';
 import { databasesOption, redisExportOptions } from './redis-options.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { consistency, staleOption } from '../keys/arguments.ts';
-import { collectionsIn, ExportFile, type ExportedCollection, type ExportTarget } from './export-file.ts';
+import { collectionsIn, ExportFile, type ExportTarget } from './export-file.ts';
 import { runOnKeys, type CommandKeys } from '../keys/command-keys.ts';
 import { KeyNaming } from '../keys/key-naming.ts';
-import { entryJson } from '../keys/output.ts';
 import { createProgress } from '../terminal/progress.ts';
 import type { ClientSession } from '../connection/session.ts';
-
-const WAITING_MAX = 100;
 
 interface ExportOptions {
   readonly prefix?: string;
@@ -127,16 +120,21 @@ export function registerExport(program: Command, session: ClientSession): void {
                 : await ExportFile.open(file, options.resume === true, keys.base);
             const progress = options.quiet ? noProgress : createProgress('exporting', 'keys');
             try {
-              const { count, changed } = await exportAll(client, keys, target, options, signal, progress);
+              const { count, warnings, inconsistency } = await exportAll(
+                client,
+                keys,
+                target,
+                options,
+                signal,
+                progress,
+              );
               await target.finish();
               progress.end();
+              for (const warning of warnings) console.error(`kvraft: ${warning}`);
               if (!options.quiet) console.error(`exported ${counted(count, 'key')}${destination(file)}`);
               if (count === 0) await keys.hint();
-              if (changed.count === 0) return exitCodes.done;
-              console.error(
-                `kvraft: ${counted(changed.count, 'collection')} changed during the export and may be inconsistent: ${changed.text}; ` +
-                  'stop the writers, or use kvraft backup',
-              );
+              if (inconsistency === null) return exitCodes.done;
+              console.error(`kvraft: ${inconsistency}`);
               return exitCodes.failed;
             } catch (error) {
               await target.leave();
@@ -203,79 +201,21 @@ async function exportAll(
   { prefix: typed, stale }: ExportOptions,
   signal: AbortSignal,
   progress: Progress,
-): Promise<{ readonly count: number; readonly changed: KeyNames }> {
-  const prefix = keys.prefix(typed);
+): Promise<Exported> {
+  const { base } = keys;
+  const { partial, lastKey } = target;
+  const prefix = encodeUtf8(keys.prefix(typed));
   const total = prefix === '' && !stale ? (await client.status({ signal })).keys : null;
-  let count = 0;
-  const query = { ...selection(prefix, target.lastKey), ...consistency(stale), signal };
-  const range = client.range(query);
-  const { send } = redisOf(client, signal);
-  const changed = new KeyNames();
-  const check = async (collections: readonly ExportedCollection[]): Promise<void> => {
-    const now = await client.getMany(
-      collections.map(({ keyBytes }) => keyBytes),
-      { signal },
-    );
-    for (const [at, { keyBytes, version }] of collections.entries())
-      if (now[at]?.version !== version) changed.add(keys.nameOf(keyBytes));
-  };
-  // The interrupted export has not reported its changed collections, and may not have checked the last ones.
-  if (target.partial !== null && target.lastKey !== null) {
-    const earlier: ExportedCollection[] = [];
-    for await (const collection of collectionsIn(target.partial, keys.base))
-      if (earlier.push(collection) === WAITING_MAX) await check(earlier.splice(0));
-    await check(earlier);
-  }
-  // From the first collection on, entries wait here, so that many small collections are read concurrently.
-  const waiting: Entry[] = [];
-  const writeWaiting = async (): Promise<void> => {
-    const entries = waiting.splice(0);
-    await writeEntries(entries, keys, send, target);
-    await check(entries.filter(({ collection }) => collection !== undefined));
-  };
-  for await (const entry of range) {
-    // The progress markers of loads are meaningless in another cluster.
-    if (isHidden(entry.key)) continue;
-    if (entry.collection === undefined && waiting.length === 0) await target.write(lineOf(entry, keys));
-    else if (waiting.push(entry) === WAITING_MAX) await writeWaiting();
-    count++;
-    if (total !== null) progress.update(Math.min(count, total), total);
-  }
-  await writeWaiting();
-  if (range.isPartial)
-    console.error('kvraft: the export may be incomplete: you do not have permission to read the whole range');
-  return { count, changed };
-}
-
-const lineOf = (entry: Entry, naming: KeyNaming): string => `${JSON.stringify(entryJson(entry, naming))}\n`;
-
-/** The elements of a collection are not part of the range's snapshot, so they are read from the current state. */
-async function writeEntries(
-  entries: readonly Entry[],
-  naming: KeyNaming,
-  send: Send,
-  target: ExportTarget,
-): Promise<void> {
-  const started = entries.map(async (entry) => {
-    const { keyBytes, collection } = entry;
-    const lines =
-      collection === undefined
-        ? [lineOf(entry, naming)].values()
-        : collectionLines(send, textOf(keyBytes), collection, entry, textOf(naming.nameOf(keyBytes)));
-    return { first: await lines.next(), lines };
+  return exportKeys(keyStoreOf(client, signal, consistency(stale)), {
+    prefix,
+    base,
+    ...(partial !== null &&
+      lastKey !== null && { resumes: { lastKey, collections: collectionsIn(partial, base) } }),
+    write: (line) => target.write(line),
+    onProgress(count) {
+      if (total !== null) progress.update(Math.min(count, total), total);
+    },
   });
-  for (const { first, lines } of await Promise.all(started))
-    for (let line = first; line.done !== true; line = await lines.next()) await target.write(line.value);
-}
-
-/** Returns the range that remains to be exported after `lastKey`. */
-function selection(prefix: string, lastKey: Uint8Array | null): object {
-  if (lastKey === null) return { prefix };
-  const end = prefixEnd(Buffer.from(prefix).toString('latin1'));
-  return {
-    start: Buffer.concat([lastKey, Buffer.of(0)]),
-    ...(end !== null && { end: Buffer.from(end, 'latin1') }),
-  };
 }
 
 function resumable(error: unknown, partial: string): unknown {

@@ -19,7 +19,7 @@ test('an export that is truncated at any byte resumes at the incomplete line', a
     writeFileSync(partialName(file), text.subarray(0, bytes));
     const target = await ExportFile.open(file, true);
     const whole = Math.floor(bytes / first);
-    assert.equal(target.lastKey?.toString(), [undefined, 'a', 'b'][whole]);
+    assert.equal(target.lastKey ?? undefined, [undefined, 'a', 'b'][whole]);
     for (const line of lines.slice(whole)) await target.write(line);
     await target.finish();
     assert.deepEqual(readFileSync(file), text);

@@ -1,20 +1,18 @@
 import { existsSync } from 'node:fs';
 import { open, rename, rm, truncate, type FileHandle } from 'node:fs/promises';
-import { bytesOf } from '../../base/byte-strings.ts';
+import { parseLine } from '../../api/export/load-line.ts';
+import type { ExportedCollection } from '../../api/transfer/export.ts';
+import { writeOf } from '../../api/transfer/load.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
-import type { Entry } from '../../client/index.ts';
 import { isSpecial, partialName } from '../../common/output-files.ts';
-import { keyOf, operationOf, readLines } from './line-reader.ts';
+import { readLines } from './line-reader.ts';
 
 const BUFFER_BYTES = 256 * 1024;
-
-/** A collection in an export, with its version in the export's snapshot. */
-export type ExportedCollection = Pick<Entry, 'keyBytes' | 'version'>;
 
 /** The destination of an export. */
 export interface ExportTarget {
   /** The last key written by the interrupted export that is being resumed. */
-  readonly lastKey: Uint8Array | null;
+  readonly lastKey: string | null;
   /** The path of the partial file, or null if this target cannot be resumed. */
   readonly partial: string | null;
   write(line: string): Promise<void>;
@@ -31,7 +29,7 @@ export interface ExportTarget {
 export class ExportFile implements ExportTarget {
   readonly #file: string;
   readonly #handle: FileHandle;
-  readonly lastKey: Uint8Array | null;
+  readonly lastKey: string | null;
   readonly partial: string | null;
   #lines: string[] = [];
   #bytes = 0;
@@ -40,7 +38,7 @@ export class ExportFile implements ExportTarget {
     file: string,
     partial: string | null,
     handle: FileHandle,
-    lastKey: Uint8Array | null = null,
+    lastKey: string | null = null,
   ) {
     this.#file = file;
     this.partial = partial;
@@ -57,12 +55,12 @@ export class ExportFile implements ExportTarget {
       return new ExportFile(file, partial, await open(partial, 'wx', PRIVATE_FILE));
     }
     let offset = 0;
-    let lastKey: Buffer | null = null;
+    let lastKey: string | null = null;
     for await (const line of readLines({ path: partial, name: partial }, 0, 1, { skipsPartialLine: true })) {
-      const operation = operationOf(line, partial, base);
+      const operation = writeOf(parseLine(line, partial, base));
       // An incomplete collection is exported again.
       if (operation?.op === 'collection' && operation.hasMore) continue;
-      if (operation !== null) lastKey = bytesOf(keyOf(operation));
+      if (operation !== null) lastKey = operation.key;
       offset = line.endOffset;
     }
     await truncate(partial, offset);
@@ -103,9 +101,9 @@ export async function* collectionsIn(
   base: string,
 ): AsyncGenerator<ExportedCollection, undefined> {
   for await (const line of readLines({ path: partial, name: partial }, 0, 1)) {
-    const operation = operationOf(line, partial, base);
+    const operation = writeOf(parseLine(line, partial, base));
     if (operation?.op !== 'collection' || operation.hasMore) continue;
     const { version } = JSON.parse(line.text) as ExportedCollection;
-    yield { keyBytes: bytesOf(operation.key), version };
+    yield { key: operation.key, version };
   }
 }

@@ -1,14 +1,17 @@
+import { createHash } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { Option, type Command } from 'commander';
 import { loadFormats, type LoadFormat } from '../../api/export/load-formats.ts';
+import { checkFile, expectedEvictions, loadFile, loadSummary } from '../../api/transfer/load.ts';
 import { counted } from '../../base/counted.ts';
 import type { Client } from '../../client/index.ts';
+import { keyStoreOf } from '../../client/key-store.ts';
 import { DatabaseMap } from '../../migration/database-map.ts';
 import { redisFormatOf } from '../../migration/load/recognize.ts';
 import { mapDbOption } from './map-db-option.ts';
 import { createReporter } from '../program/reporter.ts';
 import { warningOfEvictions } from '../keys/evictions.ts';
-import { loadFile, type LoadResult } from './load-file.ts';
+import { loadSource } from './line-reader.ts';
 import { createProgress } from '../terminal/progress.ts';
 import { runOnKeys } from '../keys/command-keys.ts';
 import { databaseOption } from '../keys/key-naming.ts';
@@ -70,14 +73,22 @@ export function registerLoad(program: Command, session: ClientSession): void {
           if (redisFormat === 'directory')
             throw invalid(`--format ${format} needs a file, but ${file} is a directory`);
           if (mapDb !== undefined) throw invalid('--map-db applies only to the files of Redis: use --db');
+          const store = keyStoreOf(client, signal);
+          const checked = await checkFile(loadSource(source), {
+            format,
+            base,
+            signal,
+            hash: createHash('sha256'),
+          });
+          (await expectedEvictions(store, checked)).forEach(warn);
           const progress = createProgress('loading', 'bytes');
           const onProgress = (bytes: number, total: number): void => progress.update(bytes, total);
           const result = await warningOfEvictions(client, () =>
-            loadFile(client, source, { again, format, base, signal, onProgress }).finally(() =>
-              progress.end(),
+            loadFile(store, checked, { again, repeat: 'run the same command again', onProgress }).finally(
+              () => progress.end(),
             ),
           );
-          await session.write(`${summary(file, result)}\n`);
+          await session.write(`${loadSummary(file === '-' ? 'standard input' : file, result)}\n`);
           result.warnings.forEach(warn);
           if (!result.isClosed) console.error(`kvraft: ${STILL_OPEN}`);
         }),
@@ -118,12 +129,3 @@ const warn = (message: string): void => console.error(`kvraft: warning: ${messag
 
 const STILL_OPEN =
   'the load is complete, but its progress marker could not be removed: use --again to load the same file again';
-
-const ORIGINS = { kvraft: '', consul: ' as a Consul export', etcd: ' as an etcd dump' };
-
-function summary(file: string, { lines, firstLine, format, isLines }: LoadResult): string {
-  const name = file === '-' ? 'standard input' : file;
-  const count = isLines ? counted(lines, 'line') : `${lines} ${lines === 1 ? 'entry' : 'entries'}`;
-  const resumed = isLines ? `, resuming at line ${firstLine}` : ', resuming an earlier load';
-  return `loaded ${count} of ${name}${ORIGINS[format]}${firstLine === 1 ? '' : resumed}`;
-}

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Entry } from '../../client/index.ts';
-import { operationOf } from './line-reader.ts';
+import { parseLine } from '../../api/export/load-line.ts';
 import { entryJson } from '../keys/output.ts';
 
-const parseOperation = (text: string) => operationOf({ text, number: 7 }, 'f');
+const parseOperation = (text: string) => parseLine({ text, number: 7 }, 'f');
 
 test('put, append and delete lines are parsed into operations', () => {
   assert.deepEqual(parseOperation('{"key": "k", "value": "v", "version": 9}'), {
@@ -20,8 +20,8 @@ test('put, append and delete lines are parsed into operations', () => {
   });
   assert.deepEqual(parseOperation('{"op": "append", "keyBase64": "/w==", "valueBase64": ""}'), {
     op: 'append',
-    key: Buffer.of(255),
-    value: Buffer.alloc(0),
+    key: { base64: '/w==' },
+    value: { base64: '' },
   });
   assert.deepEqual(parseOperation('{"op": "delete", "key": "k"}'), { op: 'delete', key: 'k' });
 });
@@ -34,7 +34,7 @@ test('an exported line is parsed into the original entry', () => {
   assert.deepEqual(parseOperation(line), {
     op: 'put',
     key: keyBytes.toString(),
-    value,
+    value: { base64: value.toString('base64') },
     ttl: 70,
     flags: 2 ** 31,
   });
@@ -82,7 +82,7 @@ test('base64 is accepted only if decoding loses nothing', () => {
       const canonical = value.toString('base64');
       const parse = () => parseOperation(JSON.stringify({ key: 'k', valueBase64 }));
       if ([canonical, canonical.replaceAll('=', '')].includes(valueBase64))
-        assert.deepEqual(parse(), { op: 'put', key: 'k', value });
+        assert.deepEqual(parse(), { op: 'put', key: 'k', value: { base64: valueBase64 } });
       else assert.throws(parse, /must be base64/, valueBase64);
     }
   }

@@ -7,7 +7,9 @@ import { planMerge, runMerge } from '#dist/backup/restore/merge.js';
 import type { SavedKey } from '#dist/backup/restore/saved-keys.js';
 import { undoFlush } from '#dist/cli/backup/undo-flush.js';
 import type { ClientSession } from '#dist/cli/connection/session.js';
-import { partsWithHistory, PastKeys } from '#dist/cli/keys/past-keys.js';
+import { partsWithHistory } from '#dist/api/transfer/history.js';
+import { PastKeys } from '#dist/backup/restore/past-keys.js';
+import { keyStoreOf } from '#dist/client/key-store.js';
 import { connect } from '#dist/client/index.js';
 import { noProgress } from '#dist/common/reporter.js';
 import { kvraftIn } from '../../support/command.ts';
@@ -94,7 +96,21 @@ test('after a flush', async (t) => {
             await refusal(...args),
             /"redis\/0\/bull:".*strand jobs.*--db 0 --into-db 15 --prefix bull:/,
           );
-        assert.match(await ok('undo', '--flush', '--dry-run'), /would restore 0 keys.*\nwould refuse: /);
+        assert.match(
+          (await run('undo', '--flush', '--dry-run')).stdout,
+          /would restore 0 keys.*\nwould refuse: /,
+        );
+        for (const args of [
+          ['undo', '--flush'],
+          keep,
+          keepNewer,
+          ['undo', 'sess:b', '--db', '0', '--keep-newer'],
+        ])
+          assert.deepEqual(
+            [(await run(...args, '--dry-run')).code, (await run(...args)).code],
+            [1, 1],
+            args.join(' '),
+          );
         const [, advice = ''] = /run kvraft (.*?), and/.exec(await refusal(...keepNewer)) ?? [];
         await ok(...advice.split(' '));
         assertSameContents(await contentsIn(15), queue);
@@ -115,7 +131,7 @@ test('after a flush', async (t) => {
         await addJobs(100, 'old');
         const [at, prefix, { signal }] = [await mark(), 'redis/', new AbortController()];
         await redis.flushall();
-        const { parts } = await partsWithHistory(db, prefix, signal);
+        const { parts } = await partsWithHistory(keyStoreOf(db, signal), prefix);
         const open = async () => new PastKeys(db, { prefix, parts, at, signal });
         const merge = {
           client: db,
@@ -145,7 +161,7 @@ test('after a flush', async (t) => {
         await redis.expire('bull:sms:events', 5_000);
         const [at, prefix, { signal }] = [await mark(), 'redis/', new AbortController()];
         await redis.flushall();
-        const { parts } = await partsWithHistory(db, prefix, signal);
+        const { parts } = await partsWithHistory(keyStoreOf(db, signal), prefix);
         const past = () => new PastKeys(db, { prefix, parts, at, signal });
         let passes = 0;
         // The other client runs after each key of the pass that writes the collections.

@@ -1,19 +1,14 @@
 /** Reads the keys with a prefix from the history, in the form in which a restore reads those of a backup. */
 import { isHidden } from '../../api/export/own-keys.ts';
-import { includesRange, rangeOf, type KeyRange } from '../../api/transaction.ts';
-import { BATCH, type KeySource, type SavedKey, type Selection } from '../../backup/restore/saved-keys.ts';
+import type { KeyRange } from '../../api/transaction.ts';
+import { PASSED_TTL_MS, sourceOf, type HistoryParts } from '../../api/transfer/history.ts';
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import type { Client, Entry } from '../../client/index.ts';
-import { KvraftError } from '../../common/errors.ts';
-import { PASSED_TTL_MS, sourceOf } from './past.ts';
+import { keyStoreOf } from '../../client/key-store.ts';
+import { BATCH, type KeySource, type SavedKey, type Selection } from './saved-keys.ts';
 
 /** What a collection counts towards the size of a batch, whose collections are copied at the same time. */
 const COLLECTION_BYTES = 8 * 1_024;
-
-interface HistoryParts {
-  readonly parts: readonly KeyRange[];
-  readonly skipped: readonly Uint8Array[];
-}
 
 export interface PastSelection extends Selection, Pick<HistoryParts, 'parts'> {
   readonly at: number;
@@ -65,34 +60,7 @@ export class PastKeys implements KeySource {
       flags,
       ttlMs: () =>
         pastTtl === undefined ? null : Math.max(1, Math.ceil(pastTtl - (performance.now() - openedMs))),
-      collection: collection && sourceOf(this.#client, keyBytes, collection, signal, at),
+      collection: collection && sourceOf(keyStoreOf(this.#client, signal), textOf(keyBytes), collection, at),
     };
   }
-}
-
-/** Divides the keys with the prefix into the ranges that have a history, and the prefixes between them that have none. */
-export async function partsWithHistory(
-  client: Client,
-  prefix: string,
-  signal: AbortSignal,
-): Promise<HistoryParts> {
-  const [parts, skipped]: [KeyRange[], Uint8Array[]] = [[], []];
-  const whole = rangeOf(textOf(Buffer.from(prefix)));
-  let rest = whole;
-  // Quotas are listed in the order of their prefixes.
-  for (const quota of await client.quotas.list({ signal })) {
-    if (quota.history !== false) continue;
-    const gap = rangeOf(textOf(Buffer.from(quota.prefix)));
-    if (includesRange(gap, whole))
-      throw new KvraftError(
-        'COMPACTED',
-        'these keys cannot be reverted, because a quota turns their history off',
-      );
-    if (!includesRange(rest, gap)) continue;
-    parts.push({ start: rest.start, end: gap.start });
-    skipped.push(bytesOf(gap.start));
-    if (gap.end === rest.end) return { parts, skipped };
-    rest = { start: gap.end as string, end: rest.end };
-  }
-  return { parts: [...parts, rest], skipped };
 }

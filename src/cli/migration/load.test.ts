@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,7 +7,9 @@ import { after, before, test } from 'node:test';
 import { limits } from '../../common/limits.ts';
 import type { Client } from '../../client/index.ts';
 import { startTestCluster, type TestCluster } from '../../verification/testing/index.ts';
-import { loadFile, type LoadResult } from './load-file.ts';
+import * as loading from '../../api/transfer/load.ts';
+import { keyStoreOf } from '../../client/key-store.ts';
+import { loadSource } from './line-reader.ts';
 import { entryJson } from '../keys/output.ts';
 import { largeCase } from '#test/support/full.js';
 
@@ -22,6 +25,17 @@ after(async () => {
   await cluster.close();
   rmSync(directory, { recursive: true, force: true });
 });
+
+type LoadResult = loading.LoadResult;
+
+async function loadFile(
+  user: Client,
+  file: { readonly path: string; readonly name: string },
+  { signal, ...options }: Omit<loading.LoadOptions, 'repeat'> & { readonly signal: AbortSignal },
+): Promise<LoadResult> {
+  const checked = await loading.checkFile(loadSource(file), { signal, hash: createHash('sha256') });
+  return loading.loadFile(keyStoreOf(user, signal), checked, { ...options, repeat: 'repeat it' });
+}
 
 function load(...lines: readonly object[]): Promise<LoadResult> {
   return loadUnder(new AbortController().signal, ...lines);
