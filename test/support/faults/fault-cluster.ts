@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
 import { tmpdir } from 'node:os';
@@ -19,6 +19,7 @@ import { PrimaryBackupCluster } from '../primary-backup.ts';
 import { ProcessCluster, STATUS_MS_MAX, until } from '../processes.ts';
 import { ProxiedNetwork } from '../scenarios/proxied-network.ts';
 import { SmallDisk } from '../small-disk.ts';
+import { shiftedClocks } from './clock-control.ts';
 import type { ClockOffsets } from './shifted-clocks.ts';
 
 export interface Layout {
@@ -118,17 +119,7 @@ export class FaultCluster implements AsyncDisposable {
 
   /** Call this before `start`. Returns a function that shifts the clocks of the running server. */
   controlClocks(id: number): (offsets: ClockOffsets) => void {
-    const file = join(this.servers.folder, `clocks-${id}.json`);
-    const preload = new URL('shifted-clocks.js', import.meta.url).href;
-    this.servers.launchers.set(id, [
-      'env',
-      `SHIFTED_CLOCKS_FILE=${file}`,
-      `NODE_OPTIONS=--import=${preload}`,
-    ]);
-    return (offsets) => {
-      writeFileSync(file, JSON.stringify(offsets));
-      this.servers.signal('SIGUSR2', id);
-    };
+    return shiftedClocks(this.servers, id);
   }
 
   /** Connects to one server only. */
