@@ -77,6 +77,8 @@ const uses = {
     '(api)',
     'api/collections/',
     'api/export/',
+    'api/transfer/',
+    'api/access-edits.ts',
     'api/http/rules.ts',
     'api/session-keys.ts',
     '../docs/bull-board.md',

@@ -52,7 +52,6 @@ test('the console shows, edits, exports and imports Redis collections', { skip: 
   assert.deepEqual(await redis.hmget('hash', 'name', 'city'), ['Zoë\\n', 'London']);
   await page.getByText('History', { exact: true }).click();
   await seen(page, 'To read its elements, use kvraft get --db 0 --at.');
-  assert.equal(await button('Restore').count(), 0);
 
   await show('list');
   await seen(page, '1,200 elements');
@@ -62,7 +61,7 @@ test('the console shows, edits, exports and imports Redis collections', { skip: 
   await page.keyboard.press('Enter');
   await begin('job 195', 'Remove');
   await redis.lpush('list', 'first');
-  await submit({}, 'Another client has changed this key');
+  await submit({}, 'Another client has changed this element');
   await row('job 189').waitFor();
   await begin('job 195', 'Remove');
   await submit();
@@ -84,8 +83,9 @@ test('the console shows, edits, exports and imports Redis collections', { skip: 
   await button('Keep editing').click();
   await redis.del('crlf');
   await seen(page, 'This key does not exist');
+  await redis.hset('crlf', 'theirs', '1');
   await submit({ Field: 'new' });
-  assert.deepEqual(await redis.hgetall('crlf'), { new: 'typed' });
+  assert.deepEqual(await redis.hgetall('crlf'), { theirs: '1', new: 'typed' });
   await redis.del('crlf');
 
   await show('set');
@@ -120,7 +120,7 @@ test('the console shows, edits, exports and imports Redis collections', { skip: 
   await button('Import').click();
   await dialog.getByLabel('File').setInputFiles(file);
   await dialog.getByRole('button', { name: 'Import' }).click();
-  await seen(page, '8 lines of export.jsonl loaded.');
+  await seen(page, 'Loaded 8 lines of export.jsonl.');
   assertSameContents(await contentsOf(redis), contents);
 });
 

@@ -181,7 +181,7 @@ test('keys can be created, exported, imported and deleted', options, async () =>
   await button('Import');
   await dialog.getByLabel('File').setInputFiles(file);
   await dialog.getByRole('button', { name: 'Import' }).click();
-  await seen(page, /152 lines of exported.jsonl loaded/);
+  await seen(page, /Loaded 152 lines of exported.jsonl/);
   assert.equal((await client.get('app/77'))?.string(), 'v');
   assert.equal((await client.get('app/flagged'))?.flags, 2);
   assert.deepEqual([...((await client.get(Buffer.from('app/\xff', 'latin1')))?.value ?? [])], [0xff]);
@@ -308,16 +308,16 @@ test('the import checks the whole file first, and reads UTF-16', options, async 
   };
   const line = '{"key":"Müller","value":"Köln"}\r\n';
   await load(Buffer.from('{"key":"early","value":"v"}\n'.repeat(600) + line, 'latin1'));
-  await seen(page, /f\.jsonl:601: invalid UTF-8.*Nothing was loaded/);
+  await seen(page, /f\.jsonl:601: invalid UTF-8.*nothing was loaded/);
   assert.equal(await fixture.client.get('early'), null);
   await load(Buffer.from(`\ufeff${line}`, 'utf16le'));
-  await seen(page, '1 line of f.jsonl loaded');
+  await seen(page, 'Loaded 1 line of f.jsonl');
   assert.equal((await fixture.client.get('Müller'))?.string(), 'Köln');
   await page.getByRole('button', { name: 'Import' }).click();
   await load(Buffer.from('{"key":"from/consul","flags":0,"value":"aGVsbG8="}'));
   await seen(page, /f\.jsonl:1: .*Consul export; specify the format/);
   await dialog.getByText('Consul', { exact: true }).click();
   await load(Buffer.from('[\n{"key":"from/consul","flags":0,"value":"aGVsbG8="}\n]'));
-  await seen(page, '1 entry of f.jsonl loaded');
+  await seen(page, 'Loaded 1 entry of f.jsonl');
   assert.equal((await fixture.client.get('from/consul'))?.string(), 'hello');
 });

@@ -1,9 +1,10 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { AccessChange } from '../../../api/http/access.ts';
+import { liftedBy } from '../../../api/access-edits.ts';
+import type { Access, AccessChange } from '../../../api/http/access.ts';
 import { Button, Dialog, Notice, toast } from '../../ui/index.ts';
-import { access, changeAccess, readAccess } from '../api/access.ts';
+import { access, changeIfCurrent, editOf, readAccess, type changeAccess } from '../api/access.ts';
 import { textOfError } from '../api/request.ts';
 import { Checkbox } from './inputs.tsx';
 import { lockoutOf } from './lockout.ts';
@@ -22,26 +23,39 @@ interface ChangeDialogProps {
   readonly change: AccessChange | null;
   /** The notification after the change, or a dialog that shows its result. */
   readonly done: string | ((token: string) => VNode);
-  /** Replaces `changeAccess` for a change that needs more requests. */
+  /** Replaces `changeIfCurrent` for a change that needs more requests. */
   readonly send?: typeof changeAccess;
+  /** A loss that the change causes, which the user must accept. */
+  readonly loss?: string | null;
   readonly children: ComponentChildren;
 }
 
-/** A form that makes one change. If the change would lock the current user out, it requires an extra confirmation. */
+/** A form that makes one change. It requires an extra confirmation for a lockout, a lifted restriction or a loss. */
 export function ChangeDialog(props: ChangeDialogProps) {
-  const { title, verb, isDestructive = false, change, done, send = changeAccess, children } = props;
+  const { title, verb, isDestructive = false, change, done, send, loss = null, children } = props;
   const [isBusy, setBusy] = useState(false);
   const [fault, setFault] = useState<unknown>(null);
   const [accepted, setAccepted] = useState<string | null>(null);
-  const lockout = change === null || access.value === null ? null : lockoutOf(access.value, change);
-  const isReady = change !== null && (lockout === null || lockout === accepted);
+  // The form starts from the table as it is now.
+  const [seen] = useState(access.value as Access);
+  const state = access.value ?? seen;
+  const edit = change && editOf(change);
+  const lifted = edit === null ? [] : liftedBy(state, edit);
+  const lockout = change && lockoutOf(state, change);
+  const warnings = [
+    lockout,
+    lifted.length > 0 ? `This adds permissions, because ${lifted.join(', and ')}.` : null,
+    loss,
+  ].filter((each) => each !== null);
+  const warning = warnings.length === 0 ? null : warnings.join(' ');
+  const isReady = change !== null && (warning === null || warning === accepted);
   const submit = async (): Promise<void> => {
     if (!isReady || isBusy) return;
     const own = dialog.value;
     setBusy(true);
     setFault(null);
     try {
-      const { token = '' } = await send(change);
+      const { token = '' } = await (send?.(change) ?? changeIfCurrent(change, seen, lifted));
       if (typeof done === 'string') {
         // The next dialog starts from the table. If that were still the old one, saving would undo this change.
         await readAccess();
@@ -67,7 +81,7 @@ export function ChangeDialog(props: ChangeDialogProps) {
         <>
           <Button onClick={closeDialog}>Cancel</Button>
           <Button
-            kind={isDestructive || lockout !== null ? 'danger' : 'primary'}
+            kind={isDestructive || warning !== null ? 'danger' : 'primary'}
             type="submit"
             disabled={!isReady}
             isBusy={isBusy}
@@ -78,14 +92,14 @@ export function ChangeDialog(props: ChangeDialogProps) {
       }
     >
       {children}
-      {lockout !== null && (
+      {warning !== null && (
         <>
-          <Notice tone="warn">{lockout}</Notice>
+          <Notice tone="warn">{warning}</Notice>
           <Checkbox
-            isChecked={lockout === accepted}
-            onChange={(isChecked) => setAccepted(isChecked ? lockout : null)}
+            isChecked={warning === accepted}
+            onChange={(isChecked) => setAccepted(isChecked ? warning : null)}
           >
-            I understand that I will lose access
+            {lockout === null ? 'I understand' : 'I understand that I will lose access'}
           </Checkbox>
         </>
       )}

@@ -1,4 +1,5 @@
 import { useState } from 'preact/hooks';
+import { withoutRule } from '../../../api/access-edits.ts';
 import type { Access, Grants, KeyRange, Permission, Role } from '../../../api/http/access.ts';
 import { withPattern } from '../../../api/http/rules.ts';
 import { trimName } from '../../../common/input/words.ts';
@@ -181,7 +182,7 @@ const RulesField = ({ rules, onChange }: RulesProps) => (
           kind="quiet"
           icon="close"
           aria-label="Remove rule"
-          onClick={() => onChange(rules.toSpliced(at, 1))}
+          onClick={() => onChange(withoutRule(rules, at))}
         />
       </div>
     ))}
@@ -189,12 +190,12 @@ const RulesField = ({ rules, onChange }: RulesProps) => (
       Add rule
     </Button>
     <p class="field-hint">
-      Such as ~app:*, %R~config:*, &amp;news:*, +@read or -keys. They apply in every Redis database.
+      Such as ~app:*, %R~config:*, &amp;news:*, +@read or -keys. They apply in every Redis database. Without a
+      rule for commands, all are allowed, so -@all replaces the last one.
     </p>
   </fieldset>
 );
 
-/** Creates a role if `role` is null, and edits it otherwise. */
 const rulesOf = (grants: Grants | null): readonly string[] =>
   grants?.rules?.map((rule) => withPattern(rule, textOfKey)) ?? [];
 
@@ -206,6 +207,7 @@ const prefixesOf = (lines: readonly Line[], wanted: Permission): string[] => [
   ),
 ];
 
+/** Creates a role if `role` is null, and edits it otherwise. */
 function RoleDialog({ role }: { readonly role: Role | null }) {
   const [typed, setTyped] = useState(role?.name ?? '');
   const name = trimName(typed);

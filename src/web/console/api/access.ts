@@ -1,5 +1,7 @@
 import { computed, signal } from '@preact/signals';
+import { editAccess, type AccessEdit } from '../../../api/access-edits.ts';
 import type { Access, AccessChange, Role, User } from '../../../api/http/access.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { supports } from '../../../common/releases.ts';
 import { whileVisible } from '../shell/visible.ts';
 import { account, readAccount } from './account.ts';
@@ -48,13 +50,14 @@ export async function readAccess(): Promise<void> {
   }
 }
 
-async function readPages(): Promise<Access> {
+export async function readPages(): Promise<Access> {
   const path = `v1/access?consistency=${isLeaderless.value ? 'stale' : 'linearizable'}`;
   let all: Page = await callJson('GET', path);
   while (all.next !== null) {
     const page: Page = await callJson('GET', `${path}&after=${all.next}`);
     all = {
       ...page,
+      version: all.version,
       users: [...all.users, ...page.users],
       roles: [...all.roles, ...page.roles],
       quotas: [...all.quotas, ...page.quotas],
@@ -77,3 +80,42 @@ export function watchAccess(): () => void {
 /** Rejects with an `ApiError`. `token` is set for `create-token`. */
 export const changeAccess = (change: AccessChange): Promise<{ readonly token?: string }> =>
   callJson('POST', 'v1/access', { json: change });
+
+/** What a change does to roles or to the roles of an existing user, or null. */
+export function editOf(change: AccessChange): AccessEdit | null {
+  if (change.op === 'set-role') return { role: change.role, grants: change };
+  if (change.op === 'remove-role') return { role: change.role, grants: null };
+  if (change.op !== 'set-user' || change.when !== 'present' || change.roles === undefined) return null;
+  return { user: change.user, roles: change.roles };
+}
+
+/**
+ * Like `changeAccess`, but rejects if another client has changed the role, the user's roles or the quota since `seen`, or if the change
+ * lifts other restrictions than the `accepted` ones.
+ */
+export async function changeIfCurrent(
+  change: AccessChange,
+  seen: Access,
+  accepted: readonly string[],
+): ReturnType<typeof changeAccess> {
+  if ('prefix' in change && limitsIn(await readPages(), change.prefix) !== limitsIn(seen, change.prefix))
+    throw new KvraftError('VERSION_MISMATCH', 'another client has changed this quota, so nothing was saved');
+  const edit = editOf(change);
+  if (edit === null) return changeAccess(change);
+  await editAccess(edit, {
+    seen,
+    accepts: (lifted) => lifted.every((each) => accepted.includes(each)),
+    advice: 'confirm that, or keep the restriction',
+    read: readPages,
+    write: (ifVersion) => callJson('POST', 'v1/access', { json: { ...change, ifVersion } }),
+  });
+  return {};
+}
+
+function limitsIn({ quotas }: Access, prefix: string): string | undefined {
+  const quota = quotas.find((each) => each.prefix === prefix);
+  return (
+    quota &&
+    JSON.stringify([quota.keys.max, quota.bytes.max, quota.requests, quota.eviction?.policy, quota.history])
+  );
+}

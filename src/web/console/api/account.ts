@@ -37,7 +37,7 @@ export const watchAccount = (): (() => void) =>
 
 /** Rejects with an `ApiError` if the login fails. */
 export async function logIn(credentials: Credentials): Promise<void> {
-  account.value = await callJson<Account>('POST', 'v1/login', { json: credentials });
+  account.value = await callJson<Account>('POST', 'v1/login', { json: credentials, isHarmless: true });
   logins++;
 }
 

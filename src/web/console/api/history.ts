@@ -27,7 +27,7 @@ interface ResponseBody {
 export interface Revision {
   readonly version: number;
   readonly kind: ChangeJson['type'];
-  /** When the version was written, by the local clock. Null if that change has been compacted. */
+  /** When the version was written, by the local clock. Null if that change has been compacted, or is on the next page. */
   readonly since: number | null;
   /** Null if the key was deleted or had expired. */
   readonly bytes: Uint8Array<ArrayBuffer> | null;
@@ -67,7 +67,8 @@ export async function readRevisions(
     const { version, type: kind, ago } = change;
     return { version, kind, since: now - ago, bytes: bytesOf(change), collection: change.collection };
   });
-  const first = next === null ? changes.at(-1)?.previous : null;
+  // A large value fills a page with its deletion, and would otherwise be restorable only from the next one.
+  const first = changes.at(-1)?.previous;
   if (first != null) {
     const { version } = first;
     revisions.push({

@@ -1,5 +1,8 @@
-import type { CollectionType } from '../../../api/collections/commands.ts';
-import { toBase64 } from '../keys/key-text.ts';
+import { redisKeyOf, type CollectionType } from '../../../api/collections/commands.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
+import { rawOf, toBase64 } from '../keys/key-text.ts';
+import { databaseCount } from './cluster.ts';
 import { callApi, callJson, ApiError, versionOf } from './request.ts';
 import { freshOrStale, STALE } from './stale-reads.ts';
 
@@ -105,24 +108,32 @@ interface Write {
   /** The lease that the key stays attached to. */
   readonly lease?: number | null;
   readonly flags?: number;
+  /** True for an edit of the existing value, which another protocol may have written with its own limits. */
+  readonly isEdit?: boolean;
 }
 
 /** Rejects with an `ApiError` with status 412 if the key was changed concurrently. */
 export async function writeValue(
   key: string,
   value: string | Blob,
-  { version, ttl, lease = null, flags = 0 }: Write,
+  { version, ttl, lease = null, flags = 0, isEdit = false }: Write,
 ): Promise<void> {
-  if ((lease !== null || flags !== 0) && version !== null) {
-    const written = typeof value === 'string' ? { value } : { base64: toBase64(await bytesOf(value)) };
+  const body = new Blob([value]);
+  const hasOtherLimits = isEdit || redisKeyOf(rawOf(key), databaseCount.value) !== null;
+  if (body.size > limits.valueBytesCeiling)
+    throw new KvraftError('TOO_LARGE', `no value can have more than ${limits.valueBytesCeiling} bytes`);
+  if (hasOtherLimits || lease !== null || flags !== 0) {
     const expiry = lease !== null ? { lease } : ttl !== null && { ttl };
-    const operations = [{ op: 'put', key, ...written, ...expiry, flags, ifVersion: version }];
-    await callJson('POST', 'v1/batch', { json: { operations } });
+    const condition = version === null ? { ifAbsent: true } : { ifVersion: version };
+    const operations = [
+      { op: 'put', key, base64: toBase64(await bytesOf(body)), ...expiry, flags, ...condition },
+    ];
+    await callJson('POST', `v1/batch?restore=${hasOtherLimits}`, { json: { operations } });
     return;
   }
   const query = ttl === null ? '' : `&ttl=${encodeURIComponent(ttl)}`;
   await callApi('PUT', `${urlOfKey(key)}${query}`, {
-    body: value,
+    body,
     headers: version === null ? { 'If-None-Match': '*' } : { 'If-Match': `"${version}"` },
   });
 }

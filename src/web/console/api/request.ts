@@ -1,38 +1,32 @@
 import { signal } from '@preact/signals';
+import { KvraftError, type ErrorCode } from '../../../common/errors.ts';
 
 /** The JSON body of an error response. */
 interface ErrorBody {
-  readonly code?: string;
+  readonly code?: ErrorCode;
   readonly message?: string;
   readonly outcome?: 'not-applied' | 'unknown';
   readonly index?: number;
 }
 
 /** A failed request to the HTTP API (see docs/http.md). */
-export class ApiError extends Error {
+export class ApiError extends KvraftError {
   /** The HTTP status, or 0 if the server did not respond. */
   readonly status: number;
-  readonly code: string;
-  /** `not-applied` if the request definitely had no effect. */
-  readonly outcome: 'not-applied' | 'unknown';
-  /** The key's current version after a failed precondition, or null if the key does not exist. */
-  readonly version: number | null;
-  /** The index of the operation that failed, for a batch. */
-  readonly index: number | undefined;
 
-  constructor(status: number, body: ErrorBody, version: number | null = null) {
+  constructor(status: number, body: ErrorBody) {
     const {
-      code = 'INTERNAL',
+      code = status === 413 ? 'TOO_LARGE' : 'INTERNAL',
       message = `the server responded with status ${status}`,
-      outcome = 'unknown',
+      outcome = status === 413 ? 'not-applied' : 'unknown',
       index,
     } = body;
-    super(message);
+    super(code, message, {
+      outcome,
+      retryable: [0, 429, 503].includes(status),
+      ...(index !== undefined && { index }),
+    });
     this.status = status;
-    this.code = code;
-    this.outcome = outcome;
-    this.version = version;
-    this.index = index;
   }
 }
 
@@ -49,6 +43,8 @@ interface Request {
   readonly body?: BodyInit;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal | undefined;
+  /** True if it does not matter whether the request was executed. Default: true for GET and HEAD. */
+  readonly isHarmless?: boolean;
 }
 
 /** Sends a request to the server that served this page. Rejects with an `ApiError` or the abort reason. */
@@ -66,7 +62,7 @@ export async function callApi(method: string, path: string, request: Request = {
       cache: 'no-store',
     });
   } catch (error) {
-    throw signal?.aborted === true ? error : unreachable(method);
+    throw signal?.aborted === true ? error : unreachable(method, request);
   }
   if (!isReached.peek()) {
     isReached.value = true;
@@ -74,21 +70,23 @@ export async function callApi(method: string, path: string, request: Request = {
   }
   if (response.ok) return response;
   if (response.status === 401) unauthorizedCount.value++;
-  throw await errorOf(response);
+  const error = (await response.json().catch(() => ({}))) as ErrorBody;
+  throw new ApiError(
+    response.status,
+    isHarmless(method, request) ? { ...error, outcome: 'not-applied' } : error,
+  );
 }
 
-function unreachable(method: string): ApiError {
+const isHarmless = (method: string, request: Request): boolean =>
+  request.isHarmless ?? ['GET', 'HEAD'].includes(method);
+
+function unreachable(method: string, request: Request): ApiError {
   isReached.value = false;
   return new ApiError(0, {
     code: 'UNREACHABLE',
     message: 'the server is not responding',
-    outcome: method === 'GET' ? 'not-applied' : 'unknown',
+    outcome: isHarmless(method, request) ? 'not-applied' : 'unknown',
   });
-}
-
-async function errorOf(response: Response): Promise<ApiError> {
-  const body = (await response.json().catch(() => ({}))) as object;
-  return new ApiError(response.status, body, versionOf(response));
 }
 
 /** The version of a key from its ETag. A proxy that compresses the response marks the ETag as weak. */
@@ -114,7 +112,7 @@ export async function callJson<T>(
     return (await response.json()) as T;
   } catch (error) {
     // The connection can also break in the middle of the response.
-    throw rest.signal?.aborted === true ? error : unreachable(method);
+    throw rest.signal?.aborted === true ? error : unreachable(method, rest);
   }
 }
 
@@ -124,8 +122,11 @@ export const sentence = (text: string): string =>
 
 /** Formats an error as a sentence for display. */
 export function textOfError(error: unknown): string {
-  if (!(error instanceof ApiError)) return error instanceof Error ? error.message : String(error);
-  const { message, outcome, status } = error;
-  const text = sentence(message);
-  return outcome === 'unknown' && status !== 0 ? `${text} The request may still have been applied.` : text;
+  if (!(error instanceof KvraftError)) return error instanceof Error ? error.message : String(error);
+  const text = sentence(error.message);
+  return isInDoubt(error) ? `${text} The request may still have been applied.` : text;
 }
+
+/** True if a request has failed, but may have taken effect. */
+export const isInDoubt = (error: unknown): boolean =>
+  error instanceof KvraftError && error.outcome === 'unknown';

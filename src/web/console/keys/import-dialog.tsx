@@ -1,16 +1,21 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { CollectionLoader } from '../../../api/export/collection-lines.ts';
-import type { CheckedSource, LoadFormat } from '../../../api/export/load-formats.ts';
+import type { LoadFormat } from '../../../api/export/load-formats.ts';
+import { warningOfEvictions } from '../../../api/transfer/evictions.ts';
+import {
+  checkFile,
+  expectedEvictions,
+  loadFile,
+  loadSummary,
+  type CheckedFile,
+} from '../../../api/transfer/load.ts';
+import { Sha256 } from '../../../base/sha256.ts';
 import { Button, Choice, Dialog, Notice, toast } from '../../ui/index.ts';
-import { counted } from '../../ui/figures.ts';
-import { sendRedis } from '../api/redis.ts';
-import { callJson, ApiError, textOfError } from '../api/request.ts';
-import { ownChanges } from './own-changes.ts';
-import { checkFile, operationsOf, type Operation } from './json-lines.ts';
+import { Checkbox } from '../access/inputs.tsx';
+import { keyStoreOf } from '../api/key-store.ts';
+import { sentence, textOfError } from '../api/request.ts';
 import type { KeysDialogProps } from './new-key-dialog.tsx';
-
-/** The size limits of one batch. Each batch is applied atomically. */
-const BATCH = { operations: 500, bytes: 256 * 1_024 };
+import { Outcome, Warnings } from './outcome.tsx';
+import { ownChanges } from './own-changes.ts';
 
 const FORMATS = [
   { value: 'detect', title: 'Detect format' },
@@ -19,90 +24,69 @@ const FORMATS = [
   { value: 'etcd', title: 'etcd' },
 ] as const;
 
-/** Returns the number of entries applied. */
-async function load(
-  file: File,
-  source: CheckedSource,
-  signal: AbortSignal,
-  onProgress: (lines: number) => void,
-): Promise<number> {
-  const collections = new CollectionLoader(sendRedis({ signal }));
-  let batch: Operation[] = [];
-  let lines: number[] = [];
-  let bytes = 0;
-  let done = 0;
-  const send = async (): Promise<void> => {
-    if (batch.length === 0) return;
-    await callJson('POST', 'v1/batch', { json: { operations: batch }, signal }).catch((error: unknown) => {
-      const line = error instanceof ApiError && error.index !== undefined ? lines[error.index] : undefined;
-      throw line === undefined
-        ? error
-        : new Error(`${file.name}:${line}: ${textOfError(error)}`, { cause: error });
-    });
-    done += batch.length;
-    onProgress(done);
-    batch = [];
-    lines = [];
-    bytes = 0;
-  };
-  try {
-    for await (const { line, operation } of operationsOf(source)) {
-      if (operation.op === 'collection') {
-        await send();
-        await collections.apply(operation);
-        if (!operation.hasMore) onProgress((done += operation.part));
-        continue;
-      }
-      batch.push(operation);
-      lines.push(line.number);
-      bytes += line.text.length;
-      if (batch.length === BATCH.operations || bytes >= BATCH.bytes) await send();
-    }
-  } finally {
-    await collections.discard();
-  }
-  await send();
-  return done;
+const STILL_OPEN =
+  'the progress marker could not be removed: to import the same file again, start from the first line';
+
+async function* chunksOf(file: Blob): AsyncGenerator<Uint8Array> {
+  const reader = file.stream().getReader();
+  for (let step = await reader.read(); !step.done; step = await reader.read()) yield step.value;
+}
+
+/** A file whose import would evict keys, and which waits for the user's consent. */
+interface Held {
+  readonly checked: CheckedFile;
+  readonly evictions: readonly string[];
 }
 
 export function ImportDialog({ onClose }: KeysDialogProps) {
   const [file, setFile] = useState<File | null>(null);
   const [format, setFormat] = useState<LoadFormat | 'detect'>('detect');
-  const [count, setCount] = useState<number | null>(null);
-  const [fault, setFault] = useState<string | null>(null);
+  const [again, setAgain] = useState(false);
+  const [held, setHeld] = useState<Held | null>(null);
+  const [progress, setProgress] = useState<string | null>(null);
+  const [fault, setFault] = useState<unknown>(null);
+  const [outcome, setOutcome] = useState<{ summary: string; warnings: readonly string[] } | null>(null);
   const end = useRef(new AbortController());
   useEffect(() => () => end.current.abort(), []);
-  const start = async (): Promise<void> => {
-    if (file === null) return;
-    setFault(null);
-    setCount(0);
-    let loaded = 0;
-    const onProgress = (lines: number): void => {
-      loaded = lines;
-      setCount(lines);
-    };
-    try {
-      const source = await checkFile(file, format === 'detect' ? undefined : format, end.current.signal);
-      const done = await load(file, source, end.current.signal, onProgress);
-      toast(
-        `${source.isLines ? counted(done, 'line') : counted(done, 'entry', 'entries')} of ${file.name} loaded.`,
-      );
-      for (const warning of source.warnings) toast(`${warning}.`);
-      onClose();
-    } catch (error) {
-      const isCancelled = end.current.signal.aborted;
-      const isInDoubt = isCancelled || (error instanceof ApiError && error.outcome === 'unknown');
-      const state = isInDoubt
-        ? `${counted(loaded, 'line')} loaded, and possibly up to ${BATCH.operations} more.`
-        : loaded === 0
-          ? 'Nothing was loaded.'
-          : `Only the first ${counted(loaded, 'line')} loaded.`;
-      if (isCancelled) toast(`Import cancelled. ${state}`);
-      else setFault(`${textOfError(error).replace(/\.?$/, '.')} ${state}`);
-      setCount(null);
-    }
-    ownChanges.value++;
+  useEffect(() => setHeld(null), [file, format]);
+  const { signal } = end.current;
+  const store = keyStoreOf(signal);
+  const check = async (chosen: File): Promise<Held> => {
+    const source = { name: chosen.name, read: (offset: number) => chunksOf(chosen.slice(offset)) };
+    const options = { format: format === 'detect' ? undefined : format, hash: new Sha256(), signal };
+    const checked = await checkFile(source, options);
+    return { checked, evictions: await expectedEvictions(store, checked) };
   };
+  const load = async (checked: CheckedFile): Promise<void> => {
+    const onProgress = (bytes: number, total: number): void =>
+      setProgress(`${Math.floor((100 * bytes) / Math.max(1, total))}%`);
+    const evictions: string[] = [];
+    const result = await warningOfEvictions(
+      store,
+      () => loadFile(store, checked, { again, repeat: 'import the same file again', onProgress }),
+      (warning) => void evictions.push(warning),
+    ).finally(() => ownChanges.value++);
+    const summary = loadSummary(checked.name, result);
+    const warnings = [...evictions, ...result.warnings, ...(result.isClosed ? [] : [STILL_OPEN])];
+    if (warnings.length > 0) return setOutcome({ summary, warnings });
+    toast(sentence(summary));
+    onClose();
+  };
+  const start = async (): Promise<void> => {
+    if (file === null || progress !== null) return;
+    setFault(null);
+    setProgress('Checking');
+    try {
+      const next = held ?? (await check(file));
+      if (held === null && next.evictions.length > 0) setHeld(next);
+      else await load(next.checked);
+    } catch (error) {
+      if (signal.aborted) toast(textOfError(error), 'bad');
+      else setFault(error);
+    }
+    setProgress(null);
+  };
+  if (outcome !== null) return <Outcome title="Import" {...outcome} onClose={onClose} />;
   return (
     <Dialog
       title="Import"
@@ -111,8 +95,13 @@ export function ImportDialog({ onClose }: KeysDialogProps) {
       actions={
         <>
           <Button onClick={onClose}>Cancel</Button>
-          <Button kind="primary" type="submit" disabled={file === null} isBusy={count !== null}>
-            {count === null ? 'Import' : counted(count, 'line')}
+          <Button
+            kind={held === null ? 'primary' : 'danger'}
+            type="submit"
+            disabled={file === null}
+            isBusy={progress !== null}
+          >
+            {progress ?? (held === null ? 'Import' : 'Import anyway')}
           </Button>
         </>
       }
@@ -131,7 +120,11 @@ export function ImportDialog({ onClose }: KeysDialogProps) {
       <p class="quiet">
         JSON arrays, Consul exports and etcd dumps also work. Existing keys are overwritten.
       </p>
-      {fault !== null && <Notice tone="bad">{fault}</Notice>}
+      <Checkbox isChecked={again} onChange={setAgain}>
+        Start from the first line, even if an earlier import was interrupted
+      </Checkbox>
+      <Warnings warnings={held?.evictions ?? []} />
+      {fault !== null && <Notice tone="bad">{textOfError(fault)}</Notice>}
     </Dialog>
   );
 }

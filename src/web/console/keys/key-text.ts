@@ -21,8 +21,15 @@ export const escapedOfBytes = (bytes: Uint8Array): string => escapedOf(rawBytes(
 
 const hexOf = (byte: string): string => byte.charCodeAt(0).toString(16).padStart(2, '0');
 
-const rawBytes = (bytes: Uint8Array): string =>
-  Array.from(bytes, (byte) => String.fromCharCode(byte)).join('');
+/** The number of arguments that one function call can safely take. */
+const SPREAD_MAX = 8_192;
+
+function rawBytes(bytes: Uint8Array): string {
+  let raw = '';
+  for (let at = 0; at < bytes.length; at += SPREAD_MAX)
+    raw += String.fromCharCode(...bytes.subarray(at, at + SPREAD_MAX));
+  return raw;
+}
 
 export const toBase64 = (bytes: Uint8Array): string => btoa(rawBytes(bytes));
 

@@ -1,6 +1,7 @@
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { EvictionPolicy } from '../../../api/eviction-policies.ts';
 import type { Quota, QuotaLimits, Usage } from '../../../api/http/access.ts';
+import { contentsOf, lossUnder, type PrefixContents } from '../../../api/transfer/evictions.ts';
 import { parseBytes } from '../../../common/input/parse-bytes.ts';
 import { trimWord } from '../../../common/input/words.ts';
 import { bytesText, countText } from '../../ui/figures.ts';
@@ -9,7 +10,10 @@ import { AccessPage, actionsColumn, manages, Open, titled } from '../access/acce
 import { ChangeDialog } from '../access/change-dialog.tsx';
 import { Prefix, PrefixInput, prefixOf, type TypedPrefix } from '../access/inputs.tsx';
 import { access } from '../api/access.ts';
+import { keyStoreOf } from '../api/key-store.ts';
+import { sentence } from '../api/request.ts';
 import { RedisHint } from '../keys/key-name.tsx';
+import { rawOf } from '../keys/key-text.ts';
 import './quotas.css';
 
 /** The share of a limit above which usage is highlighted. */
@@ -156,6 +160,39 @@ function exactSize(bytes: number): string {
   return `${bytes / size}${name}`;
 }
 
+/** The pause in typing after which a prefix is counted. */
+const TYPING_MS = 300;
+
+/** What a prefix holds: undefined while that is being found out or without a prefix, and null if it cannot be read. */
+function useContents(prefix: string | null): PrefixContents | null | undefined {
+  const [found, setFound] = useState<{ readonly prefix: string; readonly contents: PrefixContents | null }>();
+  useEffect(() => {
+    if (prefix === null) return;
+    const end = new AbortController();
+    const timer = setTimeout(() => {
+      contentsOf(keyStoreOf(end.signal), rawOf(prefix)).then(
+        (contents) => setFound({ prefix, contents }),
+        () => end.signal.aborted || setFound({ prefix, contents: null }),
+      );
+    }, TYPING_MS);
+    return () => {
+      clearTimeout(timer);
+      end.abort();
+    };
+  }, [prefix]);
+  return found?.prefix === prefix ? found.contents : undefined;
+}
+
+/** The sentence that the user must accept for a quota that evicts, null if it loses no keys, or undefined until that is known. */
+function useLoss(prefix: string | null, limits: QuotaLimits): string | null | undefined {
+  const contents = useContents(limits.evict === undefined ? null : prefix);
+  if (limits.evict === undefined || prefix === null) return null;
+  if (contents === null)
+    return 'The existing keys could not be counted, so this quota may evict any number of them.';
+  const loss = contents && lossUnder(contents, limits);
+  return loss && sentence(loss);
+}
+
 /** Creates a quota if `quota` is null, and edits it otherwise. */
 function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
   const [typedPrefix, setPrefix] = useState<TypedPrefix>({ text: '' });
@@ -179,6 +216,10 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
   const limits: QuotaLimits = Object.fromEntries(parsed.filter(([, limit]) => limit !== null));
   const isIncomplete =
     evict === '' ? parsed.length === 0 && history : (limits.keys ?? limits.bytes) === undefined;
+  const loss = useLoss(quota === null && typedPrefix.text === '' ? null : prefix, {
+    ...limits,
+    ...(evict !== '' && { evict }),
+  });
   const isExceeded =
     quota !== null &&
     (quota.keys.used > (limits.keys ?? Infinity) || quota.bytes.used > (limits.bytes ?? Infinity));
@@ -187,7 +228,7 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
       title={quota === null ? 'New quota' : 'Edit quota'}
       verb={quota === null ? 'Create quota' : 'Save'}
       change={
-        isTaken || isIncomplete || invalid.length > 0
+        isTaken || isIncomplete || invalid.length > 0 || loss === undefined
           ? null
           : {
               op: 'set-quota',
@@ -197,6 +238,7 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
               ...((!history || quota?.history === false) && { history }),
             }
       }
+      loss={loss ?? null}
       done={quota === null ? 'Quota created.' : 'Quota saved.'}
     >
       {quota === null ? (
@@ -249,9 +291,9 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
       </label>
       {history && quota?.history === false && <HistoryReturns />}
       {evict !== '' ? (
-        <Notice tone="warn">
+        <p class="quiet">
           Set a number of keys or a size. Keys beyond it are deleted, including existing ones.
-        </Notice>
+        </p>
       ) : isExceeded ? (
         <Notice tone="warn">
           The usage already exceeds this limit. Existing keys are kept, but writes that add data will fail.

@@ -1,10 +1,8 @@
 import { useEffect, useState } from 'preact/hooks';
 import {
-  call,
   fromJson,
   redisKeyOf,
   type CollectionType,
-  type Commands,
   type RedisKey,
 } from '../../../api/collections/commands.ts';
 import { readBoundedPage, START, withTimesOf, type Page } from '../../../api/collections/read.ts';
@@ -13,11 +11,12 @@ import { Button, Dialog, Notice, Table, toast } from '../../ui/index.ts';
 import { isLeaderless } from '../api/cluster.ts';
 import type { Entry } from '../api/keys.ts';
 import { can } from '../api/permissions.ts';
-import { readRedis, sendRedis } from '../api/redis.ts';
-import { ApiError, textOfError } from '../api/request.ts';
+import { readRedis } from '../api/redis.ts';
+import { isInDoubt, textOfError } from '../api/request.ts';
 import { rawOf } from '../keys/key-text.ts';
 import { ownChanges } from '../keys/own-changes.ts';
 import { useUnsaved } from '../shell/unsaved.ts';
+import { writeElement, type ElementWrite } from './element-write.ts';
 import { cellsOf, editableText, elementOf, kinds, shownText, type Element } from './elements.ts';
 import { JsonTokens } from './json-tokens.tsx';
 import type { OpenKey } from './open-key.ts';
@@ -36,8 +35,6 @@ export interface ElementEdit {
   readonly type: CollectionType;
   readonly action: 'Add' | 'Change' | 'Remove';
   readonly element?: Element;
-  /** The version of the key before the element was read. */
-  readonly version?: number;
 }
 
 /** Shows one page of a Redis collection, and follows its changes. */
@@ -45,9 +42,7 @@ export function CollectionPane({ open, type, entry: { version }, onEdit }: Colle
   const kind = kinds[type];
   // The cursors of the pages that led to this one, and its own.
   const [cursors, setCursors] = useState<readonly string[]>([START]);
-  const [page, setPage] = useState<(Page & { readonly cursor: string; readonly version: number }) | null>(
-    null,
-  );
+  const [page, setPage] = useState<(Page & { readonly cursor: string }) | null>(null);
   const [fault, setFault] = useState<unknown>(null);
   const cursor = cursors.at(-1) ?? START;
   useEffect(() => {
@@ -57,7 +52,7 @@ export function CollectionPane({ open, type, entry: { version }, onEdit }: Colle
       .then(async ({ rows, next }) => ({ rows: await withTimesOf(source, rows), next }))
       .then(
         (found) => {
-          setPage({ ...found, cursor, version });
+          setPage({ ...found, cursor });
           setFault(null);
         },
         (error: unknown) => end.signal.aborted || setFault(error),
@@ -66,11 +61,7 @@ export function CollectionPane({ open, type, entry: { version }, onEdit }: Colle
   }, [open, type, cursor, version]);
   const isOff = isLeaderless.value || !can('write', open.key);
   const button = (action: ElementEdit['action'], element: Element) => (
-    <Button
-      kind="quiet"
-      disabled={isOff}
-      onClick={() => onEdit({ type, action, element, version: page?.version ?? version })}
-    >
+    <Button kind="quiet" disabled={isOff} onClick={() => onEdit({ type, action, element })}>
       {action}
     </Button>
   );
@@ -92,7 +83,11 @@ export function CollectionPane({ open, type, entry: { version }, onEdit }: Colle
           {
             title: 'Expires',
             cell: ({ expiresAtMs }: Element) =>
-              expiresAtMs === undefined ? '' : new Date(expiresAtMs).toLocaleString(),
+              expiresAtMs === undefined ? (
+                ''
+              ) : (
+                <span class="element-expiry">{new Date(expiresAtMs).toLocaleString()}</span>
+              ),
           },
         ]
       : []),
@@ -151,41 +146,39 @@ interface ElementDialogProps {
 }
 
 export function ElementDialog({ open, edit, onClose }: ElementDialogProps) {
-  const { type, action, element, version } = edit;
+  const { type, action, element } = edit;
   const kind = kinds[type];
   const labels = kind.inputs ?? kind.columns;
   const [row, setRow] = useState(element?.row ?? labels.map(() => ''));
-  const [fault, setFault] = useState<string | null>(null);
+  const [fault, setFault] = useState<unknown>(null);
   const [isBusy, setBusy] = useState(false);
-  const { database, name } = redisKeyOf(rawOf(open.key)) as RedisKey;
+  const key = redisKeyOf(rawOf(open.key)) as RedisKey;
   const valueAt = action === 'Remove' ? -1 : labels.indexOf('Value');
   const valueOf = (items: readonly string[]): string => editableText(items[valueAt] ?? '') ?? '';
   const json = useJsonCheck(valueOf(element?.row ?? []), valueOf(row));
   const isChanged = row.some((item, at) => item !== (element?.row[at] ?? ''));
   const confirmClose = useUnsaved(isChanged);
-  const commands = (): Commands => {
-    if (element === undefined) return kind.add(name, row);
-    return action === 'Remove' ? kind.remove(name, element) : (kind.change?.(name, element, row) ?? []);
+  // The other changes find out by their conditions that they have been applied.
+  const mayRepeat =
+    isInDoubt(fault) && (type === 'list' ? action !== 'Change' : type === 'stream' && action === 'Add');
+  const write = (): ElementWrite => {
+    if (element === undefined) return kind.add(key.name, row);
+    return action === 'Change' && kind.change !== undefined
+      ? kind.change(key.name, element, row)
+      : kind.remove(key.name, element);
   };
   const submit = async (): Promise<void> => {
     if (action === 'Change' && !isChanged) return onClose();
+    if (isBusy) return;
     setBusy(true);
     try {
-      // An index can refer to another element after any change of the list.
-      const ifVersion = action === 'Change' || type === 'list' ? version : undefined;
-      const [reply] = await call(sendRedis({ ifVersion }), database, ...commands());
-      if (action === 'Add' && reply === 0) throw new Error('This element already exists.');
+      await writeElement(open.key, key, write());
       await open.load();
       toast(action === 'Remove' ? 'Removed.' : 'Saved.');
       ownChanges.value++;
       onClose();
     } catch (error) {
-      const isConflict = error instanceof ApiError && error.status === 412;
-      setFault(
-        isConflict
-          ? 'Another client has changed this key, so nothing was written. Cancel and try again.'
-          : textOfError(error),
-      );
+      setFault(error);
       setBusy(false);
       void open.load();
     }
@@ -199,8 +192,12 @@ export function ElementDialog({ open, edit, onClose }: ElementDialogProps) {
         actions={
           <>
             <Button onClick={onClose}>Cancel</Button>
-            <Button kind={action === 'Remove' ? 'danger' : 'primary'} type="submit" isBusy={isBusy}>
-              {action === 'Remove' ? action : 'Save'}
+            <Button
+              kind={action === 'Remove' || mayRepeat ? 'danger' : 'primary'}
+              type="submit"
+              isBusy={isBusy}
+            >
+              {mayRepeat ? `${action} again` : action === 'Remove' ? action : 'Save'}
             </Button>
           </>
         }
@@ -230,7 +227,12 @@ export function ElementDialog({ open, edit, onClose }: ElementDialogProps) {
             );
           })
         )}
-        {fault !== null && <Notice tone="bad">{fault}</Notice>}
+        {fault !== null && (
+          <Notice tone="bad">
+            {textOfError(fault)}
+            {mayRepeat && ` Look at the ${type} before you repeat it.`}
+          </Notice>
+        )}
       </Dialog>
       {json.dialog}
     </>

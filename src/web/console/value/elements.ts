@@ -1,7 +1,10 @@
 /** How the console shows and changes the elements of each type of Redis collection. */
-import { toJson, type CollectionType, type Commands } from '../../../api/collections/commands.ts';
+import { toJson, type CollectionType } from '../../../api/collections/commands.ts';
 import { pairsOf, type Row } from '../../../api/collections/read.ts';
+import { supports } from '../../../common/releases.ts';
+import { ownState } from '../api/cluster.ts';
 import { escapedOf, textOfKey } from '../keys/key-text.ts';
+import type { Condition, ElementWrite } from './element-write.ts';
 import { isJson, layOut, type JsonToken } from './kinds.ts';
 
 /** An element on a page. `index` is meaningful only in a list or a sorted set. */
@@ -27,53 +30,95 @@ export interface Kind {
   readonly cursor?: 'Index' | 'ID';
   /** True if the first item names the element, so that a change keeps it. */
   readonly isNamed?: true;
-  readonly add: (key: string, row: Row) => Commands;
+  readonly add: (key: string, row: Row) => ElementWrite;
   /** Absent if elements are immutable. */
-  readonly change?: (key: string, old: Element, row: Row) => Commands;
-  readonly remove: (key: string, old: Element) => Commands;
+  readonly change?: (key: string, old: Element, row: Row) => ElementWrite;
+  readonly remove: (key: string, old: Element) => ElementWrite;
 }
 
 const removeBy =
   (command: string): Kind['remove'] =>
-  (key, { row: [name = ''] }) => [[command, key, name]];
+  (key, { row: [name = ''] }) => ({ conditions: [], commands: [[command, key, name]] });
+
+const unchanged = (command: readonly string[], reply: string | number = ''): Condition => ({
+  command,
+  reply: String(reply),
+  otherwise: 'another client has changed this element, so nothing was written',
+});
+
+const absent = (command: readonly string[], reply: string | null): Condition => ({
+  command,
+  reply,
+  otherwise: 'this element already exists',
+});
+
+/** Adding to a key that is gone would create it without its TTL. */
+const adding = (
+  key: string,
+  command: readonly string[],
+  ...conditions: readonly Condition[]
+): ElementWrite => ({
+  conditions: [
+    { command: ['EXISTS', key], reply: '1', otherwise: 'this key no longer exists, so nothing was written' },
+    ...conditions,
+  ],
+  commands: [command],
+});
 
 export const kinds: Readonly<Record<CollectionType, Kind>> = {
   hash: {
     title: 'Hash',
     columns: ['Field', 'Value'],
     isNamed: true,
-    add: (key, row) => [['HSETNX', key, ...row]],
-    change: (key, old, row) => [
-      old.expiresAtMs === undefined
-        ? ['HSET', key, ...row]
-        : ['HSETEX', key, 'KEEPTTL', 'FIELDS', '1', ...row],
-    ],
+    add: (key, [field = '', value = '']) =>
+      adding(key, ['HSET', key, field, value], absent(['HEXISTS', key, field], '0')),
+    change(key, { row: [field = '', value], expiresAtMs }, row) {
+      const sameValue = unchanged(['HGET', key, field], value);
+      if (expiresAtMs !== undefined)
+        return { conditions: [sameValue], commands: [['HSETEX', key, 'KEEPTTL', 'FIELDS', '1', ...row]] };
+      // HSET would remove an expiry time that the field has got meanwhile.
+      const lasting = unchanged(['HPEXPIRETIME', key, 'FIELDS', '1', field], -1);
+      const canExpire = supports(ownState.value?.release ?? 1, 'fieldExpiry');
+      return {
+        conditions: canExpire ? [sameValue, lasting] : [sameValue],
+        commands: [['HSET', key, ...row]],
+      };
+    },
     remove: removeBy('HDEL'),
   },
   list: {
     title: 'List',
     columns: ['Value'],
     cursor: 'Index',
-    add: (key, row) => [['RPUSH', key, ...row]],
-    change: (key, { index }, row) => [['LSET', key, String(index), ...row]],
-    remove(key, { index }) {
+    add: (key, row) => adding(key, ['RPUSH', key, ...row]),
+    change: (key, { index, row: [value] }, row) => ({
+      conditions: [unchanged(['LINDEX', key, String(index)], value)],
+      commands: [['LSET', key, String(index), ...row]],
+    }),
+    remove(key, { index, row: [value] }) {
       // Redis removes list elements only by value.
       const unique = crypto.getRandomValues(new Uint32Array(4)).join();
-      return [
-        ['LSET', key, String(index), unique],
-        ['LREM', key, '1', unique],
-      ];
+      return {
+        conditions: [unchanged(['LINDEX', key, String(index)], value)],
+        commands: [
+          ['LSET', key, String(index), unique],
+          ['LREM', key, '1', unique],
+        ],
+      };
     },
   },
   set: {
     title: 'Set',
     columns: ['Member'],
-    add: (key, row) => [['SADD', key, ...row]],
-    // Adding first keeps the key and its TTL if this is the only member.
-    change: (key, old, row) => [
-      ['SADD', key, ...row],
-      ['SREM', key, ...old.row],
-    ],
+    add: (key, row) => adding(key, ['SADD', key, ...row], absent(['SISMEMBER', key, ...row], '0')),
+    change: (key, old, row) => ({
+      conditions: [unchanged(['SISMEMBER', key, ...old.row], 1), absent(['SISMEMBER', key, ...row], '0')],
+      // Adding first keeps the key and its TTL if this is the only member.
+      commands: [
+        ['SADD', key, ...row],
+        ['SREM', key, ...old.row],
+      ],
+    }),
     remove: removeBy('SREM'),
   },
   zset: {
@@ -81,8 +126,12 @@ export const kinds: Readonly<Record<CollectionType, Kind>> = {
     columns: ['Member', 'Score'],
     cursor: 'Index',
     isNamed: true,
-    add: (key, row) => [['ZADD', key, 'NX', ...row.toReversed()]],
-    change: (key, _old, row) => [['ZADD', key, ...row.toReversed()]],
+    add: (key, [member = '', score = '']) =>
+      adding(key, ['ZADD', key, score, member], absent(['ZSCORE', key, member], null)),
+    change: (key, { row: [member = '', score] }, row) => ({
+      conditions: [unchanged(['ZSCORE', key, member], score)],
+      commands: [['ZADD', key, ...row.toReversed()]],
+    }),
     remove: removeBy('ZREM'),
   },
   stream: {
@@ -90,7 +139,7 @@ export const kinds: Readonly<Record<CollectionType, Kind>> = {
     columns: ['ID', 'Fields'],
     inputs: ['Field', 'Value'],
     cursor: 'ID',
-    add: (key, row) => [['XADD', key, '*', ...row]],
+    add: (key, row) => adding(key, ['XADD', key, '*', ...row]),
     remove: removeBy('XDEL'),
   },
 };

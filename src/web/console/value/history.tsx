@@ -1,5 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
-import { Badge, Button, Notice, toast } from '../../ui/index.ts';
+import { parseDuration } from '../../../common/input/parse-duration.ts';
+import { Badge, Button, Dialog, Field, Notice, toast } from '../../ui/index.ts';
 import { bytesText, clockText, countText } from '../../ui/figures.ts';
 import { textOfError } from '../api/request.ts';
 import { isLeaderless } from '../api/cluster.ts';
@@ -34,7 +35,8 @@ export function History({ open, entry }: HistoryProps) {
         if (before === null) return found;
         // After a reload or a second click, this page no longer continues the list.
         if (known?.next !== before) return known;
-        return { ...found, revisions: [...known.revisions, ...found.revisions] };
+        const newer = known.revisions.filter(({ version }) => version !== found.revisions[0]?.version);
+        return { ...found, revisions: [...newer, ...found.revisions] };
       });
       setFault(null);
     } catch (error) {
@@ -53,12 +55,13 @@ export function History({ open, entry }: HistoryProps) {
       {fault !== null && <Notice tone="warn">{textOfError(fault)}</Notice>}
       {revisions?.length === 0 && <p class="quiet">The history contains no changes to this key.</p>}
       <ol>
-        {revisions?.map((revision) => (
+        {revisions?.map((revision, at) => (
           <RevisionRow
             key={revision.version}
             open={open}
             revision={revision}
             isNow={revision.version === version}
+            replacedBy={revisions[at - 1]?.version}
           />
         ))}
       </ol>
@@ -75,18 +78,24 @@ function RevisionRow({
   open,
   revision: { version, kind, since, bytes, collection },
   isNow,
+  replacedBy,
 }: {
   readonly open: OpenKey;
   readonly revision: Revision;
   readonly isNow: boolean;
+  /** The version of the next change. The history can reach back to that, but not to this one. */
+  readonly replacedBy: number | undefined;
 }) {
-  const restore = async (bytes: Uint8Array<ArrayBuffer>): Promise<void> => {
-    if (!(await open.restore(bytes))) return;
+  const [hasExpired, setExpired] = useState(false);
+  const restore = async (expiredTtl?: number): Promise<void> => {
+    const at = replacedBy === undefined ? version : replacedBy - 1;
+    setExpired(false);
+    const action = await open.restore({ at, ...(expiredTtl !== undefined && { expiredTtl }) });
+    setExpired(action === 'expired');
+    if (action !== 'restore') return;
     toast(`Restored the value from version ${countText(version)}.`);
     ownChanges.value++;
   };
-  // Restoring a value over a collection would remove its elements for good.
-  const isRestorable = collection === undefined && open.entry.value?.collection == null;
   const text = bytes === null ? null : textOf(bytes, true);
   return (
     <li>
@@ -95,12 +104,8 @@ function RevisionRow({
         <span class="quiet">version {countText(version)}</span>
         {isNow && <Badge tone="good">Current</Badge>}
         {bytes === null && <Badge tone="warn">{ends[kind]}</Badge>}
-        {bytes !== null && !isNow && isRestorable && can('write', open.key) && (
-          <Button
-            disabled={isLeaderless.value}
-            isBusy={open.isBusy.value}
-            onClick={() => void restore(bytes)}
-          >
+        {bytes !== null && !isNow && can('write', open.key) && (
+          <Button disabled={isLeaderless.value} isBusy={open.isBusy.value} onClick={() => void restore()}>
             Restore
           </Button>
         )}
@@ -118,6 +123,42 @@ function RevisionRow({
           )}
         </pre>
       )}
+      {hasExpired && <ExpiredDialog onRestore={restore} onClose={() => setExpired(false)} />}
     </li>
+  );
+}
+
+interface ExpiredProps {
+  readonly onRestore: (ttlMs: number) => Promise<void>;
+  readonly onClose: () => void;
+}
+
+function ExpiredDialog({ onRestore, onClose }: ExpiredProps) {
+  const [typed, setTyped] = useState('');
+  const text = typed.trim();
+  const ttlMs = text === 'never' ? Infinity : parseDuration(text);
+  return (
+    <Dialog
+      title="Restore an expired value?"
+      onClose={onClose}
+      onSubmit={() => void (ttlMs !== null && onRestore(ttlMs))}
+      actions={
+        <>
+          <Button onClick={onClose}>Cancel</Button>
+          <Button kind="primary" type="submit" disabled={ttlMs === null}>
+            Restore
+          </Button>
+        </>
+      }
+    >
+      <p>The time to live of this value has passed. To bring it back, give it a new one.</p>
+      <Field
+        label="Time to live"
+        autofocus
+        hint="Seconds, a duration such as 10m, or never."
+        value={typed}
+        onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+      />
+    </Dialog>
   );
 }

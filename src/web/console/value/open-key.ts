@@ -1,6 +1,10 @@
 import { computed, signal, type Signal } from '@preact/signals';
+import { isConflict, reversalOf, revert, type Undo } from '../../../api/transfer/undo.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { keyStoreOf } from '../api/key-store.ts';
 import { ApiError } from '../api/request.ts';
 import { deleteKey, readEntry, readFacts, writeValue, type Entry, type Facts } from '../api/keys.ts';
+import { rawOf } from '../keys/key-text.ts';
 import { textOf } from './kinds.ts';
 
 /** Values are truncated to this size until the user loads the rest. */
@@ -109,9 +113,31 @@ export class OpenKey {
     return this.#write(file, { text: '', ttl: '', seen: this.entry.value ?? null });
   }
 
-  /** Writes an earlier value back, recreating the key if it was deleted. */
-  restore(bytes: Uint8Array<ArrayBuffer>): Promise<boolean> {
-    return this.replace(new Blob([bytes]));
+  /**
+   * Reverts the key to its state at a version, as `kvraft undo` does. Resolves to `expired` if that value's time has passed and the
+   * undo gives it no other, and to null after a failure.
+   */
+  async restore(undo: Undo): Promise<'restore' | 'expired' | null> {
+    const entry = this.entry.value ?? null;
+    const now = entry && { version: entry.version, collection: entry.collection ?? undefined };
+    // Leaving the key must not stop the copy of a collection.
+    const store = keyStoreOf(new AbortController().signal);
+    const key = rawOf(this.key);
+    let action: 'restore' | 'expired' | null = null;
+    await this.#try(async () => {
+      const before = await store.get(key, undo.at);
+      if (before === null) throw new KvraftError('NOT_FOUND', 'the history no longer has this value');
+      const reversal = await reversalOf(store, { key, before, now }, undo);
+      if (reversal.action === 'unavailable')
+        throw new KvraftError('WRONG_TYPE', `this version cannot be restored: ${reversal.reason}`);
+      if (reversal.action !== 'restore') return void (action = 'expired');
+      await revert(store, reversal, undo).catch((error: unknown) => {
+        throw isConflict(error) ? changedMeanwhile() : error;
+      });
+      await this.load();
+      action = 'restore';
+    });
+    return action;
   }
 
   /** Resolves the conflict by continuing the edit with `text` on top of the newer version. Null discards the edit. */
@@ -144,15 +170,12 @@ export class OpenKey {
           // A TTL that the user has entered replaces the lease.
           lease: draft.ttl.trim() === '' ? (draft.seen?.facts?.lease ?? null) : null,
           flags: draft.seen?.facts?.flags ?? 0,
+          isEdit: draft.seen !== null && typeof value === 'string',
         });
         isWritten = true;
       } catch (error) {
         if (!(error instanceof ApiError) || error.status !== 412) throw error;
-        if (typeof value !== 'string')
-          throw new ApiError(412, {
-            message: 'the key was changed by another client',
-            outcome: 'not-applied',
-          });
+        if (typeof value !== 'string') throw changedMeanwhile();
       }
       // The editor stays open until the new version is shown, so that the next edit cannot start from the old one.
       await this.load();
@@ -178,6 +201,9 @@ export class OpenKey {
     this.isBusy.value = false;
   }
 }
+
+const changedMeanwhile = (): KvraftError =>
+  new KvraftError('VERSION_MISMATCH', 'the key was changed by another client');
 
 /** A write replaces the key's TTL, so send the remaining TTL unless the user has entered a new one. */
 function ttlOf({ ttl, seen }: Draft): string | null {

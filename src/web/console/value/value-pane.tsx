@@ -8,7 +8,8 @@ import { reconnects, textOfError } from '../api/request.ts';
 import { watchChanges } from '../changes/watch-changes.ts';
 import { KeyName } from '../keys/key-name.tsx';
 import { ownChanges } from '../keys/own-changes.ts';
-import { databaseOption, labelOfKey, nameOfKey } from '../keys/redis-names.ts';
+import { labelOfKey, nameOfKey } from '../keys/redis-names.ts';
+import { UndoPromise, useQuotas } from '../keys/undo-promise.tsx';
 import { linkTo } from '../shell/route.ts';
 import { now } from '../shell/visible.ts';
 import { CollectionPane, ElementDialog, type ElementEdit } from './collection-pane.tsx';
@@ -211,31 +212,40 @@ function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entr
         {isValue ? 'Delete' : 'Delete key'}
       </Button>
       {!isAllowed && <span class="quiet">You have read-only access to this key.</span>}
-      {isDeleting && (
-        <Dialog
-          title="Delete this key?"
-          onClose={() => setDeleting(false)}
-          onSubmit={() => void remove()}
-          actions={
-            <>
-              <Button onClick={() => setDeleting(false)}>Cancel</Button>
-              <Button kind="danger" type="submit" isBusy={open.isBusy.value}>
-                Delete
-              </Button>
-            </>
-          }
-        >
-          <p>
-            <KeyName name={open.key} />
-          </p>
-          <p class="quiet">
-            {isValue
-              ? 'You can restore the key while it is in the history.'
-              : `You can restore the key with kvraft undo${databaseOption(open.key)} while it is in the history.`}
-          </p>
-        </Dialog>
-      )}
+      {isDeleting && <DeleteKeyDialog open={open} onDelete={remove} onClose={() => setDeleting(false)} />}
     </div>
+  );
+}
+
+interface DeleteKeyProps {
+  readonly open: OpenKey;
+  readonly onDelete: () => Promise<void>;
+  readonly onClose: () => void;
+}
+
+function DeleteKeyDialog({ open, onDelete, onClose }: DeleteKeyProps) {
+  const quotas = useQuotas();
+  return (
+    <Dialog
+      title="Delete this key?"
+      onClose={onClose}
+      onSubmit={() => void onDelete()}
+      actions={
+        <>
+          <Button onClick={onClose}>Cancel</Button>
+          <Button kind="danger" type="submit" disabled={quotas === undefined} isBusy={open.isBusy.value}>
+            Delete
+          </Button>
+        </>
+      }
+    >
+      <p>
+        <KeyName name={open.key} />
+      </p>
+      <UndoPromise quotas={quotas} prefix={open.key} isKey>
+        You can restore the key while it is in the history.
+      </UndoPromise>
+    </Dialog>
   );
 }
 
