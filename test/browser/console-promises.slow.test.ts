@@ -202,7 +202,7 @@ test('dialogs keep their word', { skip: noBrowser }, async (t) => {
     await button('Add again', dialog).waitFor();
   });
 
-  await t.test('a phone labels the expiry of a field, and shows the whole name of the cluster', async () => {
+  await t.test('a phone labels the expiry of a field, and cuts nothing off', async () => {
     await redis.hset('codes', 'login', '123456', 'owner', 'Ada');
     await redis.call('HEXPIRE', 'codes', 600, 'FIELDS', 1, 'login');
     await page.setViewportSize({ width: 320, height: 700 });
@@ -213,11 +213,13 @@ test('dialogs keep their word', { skip: noBrowser }, async (t) => {
       await page.evaluate(`getComputedStyle(document.querySelector('.element-expiry'), '::before').content`),
       '"Expires "',
     );
-    assert.ok(
-      await page.evaluate(
-        `((name) => name.scrollWidth <= name.clientWidth)(document.querySelector('.cluster-name'))`,
-      ),
-    );
+    const fits = (selector: string) =>
+      page.evaluate(`((it) => it.scrollWidth <= it.clientWidth)(document.querySelector('${selector}'))`);
+    assert.ok(await fits('.cluster-name'));
+    await open('keys');
+    await button('Import').click();
+    await says('Choose a JSON Lines file');
+    assert.ok(await fits('dialog'));
     await page.setViewportSize({ width: 1_280, height: 720 });
   });
 

@@ -7,13 +7,16 @@ import { test } from 'node:test';
 import { createPrng } from '#dist/base/prng.js';
 import { limits } from '#dist/common/limits.js';
 import { ConsoleFixture, noBrowser, seen } from '../support/browser.ts';
-import { kvraft } from '../support/command.ts';
+import { Command } from '../support/command.ts';
 import { freePorts } from '../support/ports.ts';
 import { assertSameContents, contentsOf, fillRandomly, redisClient } from '../support/redis-data.ts';
 
 const SEED = Number(process.env['KVRAFT_TEST_SEED'] ?? 1);
 /** It rounds to the same ten minutes for as long as the test runs. */
 const TTL_MS = 3_830_000;
+
+/** The largest values take long on a busy machine. */
+const SLOW_MS = 300_000;
 
 const rounded = (ms: number): number => Math.round(ms / 600_000);
 const digest = (data: string | Uint8Array): string => hash('sha1', data);
@@ -46,7 +49,7 @@ test(
     const { client, cluster } = fixture;
     const redis = redisClient(t, RedisPort);
     const ok = async (...args: string[]): Promise<void> => {
-      const { code, stderr } = await kvraft(...args, '--config', cluster.configFile);
+      const { code, stderr } = await new Command(...args, '--config', cluster.configFile).ended(SLOW_MS);
       assert.equal(code, 0, stderr);
     };
 
@@ -55,13 +58,13 @@ test(
       Buffer.alloc(length, Buffer.from(Array.from({ length: 8_191 }, () => prng.below(256))));
     const inRedis = (name: string | Buffer): Buffer =>
       Buffer.concat([Buffer.from('redis/0/'), Buffer.from(name)]);
-    // Each byte of the longest name needs an escape in a URL, and each of the longest element one in JSON.
+    // Each byte of the longest name needs an escape in a URL, and the longest element exceeds a request as JSON text.
     const longest = Buffer.from(random(8_192).map((byte) => byte | 0x80));
     const [ofEtcd, ofClient] = [Buffer.from('etcd/'.padEnd(4_000, 'é')), random(limits.keyBytesMax)];
     await fillRandomly(redis, SEED);
     await redis.set(longest, random(1_200_000), 'PX', TTL_MS);
     await redis.set('largest', random(limits.valueBytesCeiling));
-    await redis.rpush('controls', Buffer.alloc(limits.valueBytesCeiling, 1), '');
+    await redis.rpush('controls', Buffer.alloc(limits.valueBytesCeiling, '\x01abc'), '');
     await redis.hset('fields', 'expires', random(20), 'stays', '');
     await redis.call('HPEXPIRE', 'fields', TTL_MS, 'FIELDS', 1, 'expires');
     await redis.pexpire('large:zset', TTL_MS);
@@ -87,6 +90,7 @@ test(
     const original = await state();
 
     const page = await fixture.page(0, '#/keys');
+    page.setDefaultTimeout(SLOW_MS);
     const dialog = page.getByRole('dialog');
     const press = (name: string | RegExp, within = page.locator('main')) =>
       within.getByRole('button', { name, exact: true }).first().click();
@@ -112,7 +116,8 @@ test(
       await press('Import');
       await dialog.getByLabel('File', { exact: true }).setInputFiles(ofConsole);
       await press('Import', dialog);
-      await seen(page, /Loaded \d+ lines of console.jsonl\./);
+      const result = page.getByText(/^Loaded/).or(dialog.getByRole('alert'));
+      assert.match(await result.innerText(), /^Loaded \d+ lines of console.jsonl\.$/);
       assertSameContents(await state(), original);
 
       await ok('delete', '--all');

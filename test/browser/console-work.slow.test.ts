@@ -105,7 +105,7 @@ test('buttons still work while the page reloads a changed key', options, async (
   await page.getByText('History', { exact: true }).click();
   const button = page.getByRole('button', { name: 'Restore' });
   await button.waitFor();
-  const reads = await holdRequests(page, /\/v1\/keys\/\?key=motd/);
+  const reads = await holdRequests(page, /\/v1\/keys\/\?key=motd$/);
   await client.put('motd', 'the third');
   await reads.held;
   // The page reads one at a time, so it cannot know about a change that is made now.

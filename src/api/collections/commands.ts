@@ -102,14 +102,17 @@ export function toJson(bytes: string): JsonBytes {
 /** The number of arguments that one function call can safely take. */
 const SPREAD_MAX = 8_192;
 
-export function fromJson(json: JsonBytes): string {
-  if (typeof json !== 'string') return atob(json.base64);
-  if (isAscii(json)) return json;
-  const array = new TextEncoder().encode(json);
+/** Returns one character for each byte. Spreading the array instead would take several times as long. */
+export function byteString(array: Uint8Array): string {
   let bytes = '';
   for (let at = 0; at < array.length; at += SPREAD_MAX)
-    bytes += String.fromCharCode(...array.subarray(at, at + SPREAD_MAX));
+    bytes += Reflect.apply(String.fromCharCode, null, array.subarray(at, at + SPREAD_MAX)) as string;
   return bytes;
+}
+
+export function fromJson(json: JsonBytes): string {
+  if (typeof json !== 'string') return atob(json.base64);
+  return isAscii(json) ? json : byteString(new TextEncoder().encode(json));
 }
 
 export function answerJson(answer: RedisReply): JsonRedisReply {

@@ -116,9 +116,9 @@ export async function callJson<T>(
   }
 }
 
-/** Turns a server message into a sentence by adding a capital letter and a final period. */
+/** Turns a server message into a sentence by adding a capital letter and a final period. A file name at its start stays as it is. */
 export const sentence = (text: string): string =>
-  `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.:?]$/.test(text) ? '' : '.'}`;
+  `${/^\S+[.:]\w/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1)}${/[.:?]$/.test(text) ? '' : '.'}`;
 
 /** Formats an error as a sentence for display. */
 export function textOfError(error: unknown): string {

@@ -2,6 +2,7 @@
  * Keys are byte strings. The console and the HTTP API percent-encode them as `encodeURIComponent` does. Users
  * read and type them as `kvraft` prints them: as text, with backslash escapes for other bytes.
  */
+import { byteString } from '../../../api/collections/commands.ts';
 import { utf8OrNull } from '../../../base/utf8.ts';
 
 const encoder = new TextEncoder();
@@ -17,21 +18,11 @@ export const escapedOf = (raw: string): string =>
 export const bytesOfKey = (escaped: string): Uint8Array =>
   Uint8Array.from(rawOf(escaped), (byte) => byte.charCodeAt(0));
 
-export const escapedOfBytes = (bytes: Uint8Array): string => escapedOf(rawBytes(bytes));
+export const escapedOfBytes = (bytes: Uint8Array): string => escapedOf(byteString(bytes));
 
 const hexOf = (byte: string): string => byte.charCodeAt(0).toString(16).padStart(2, '0');
 
-/** The number of arguments that one function call can safely take. */
-const SPREAD_MAX = 8_192;
-
-function rawBytes(bytes: Uint8Array): string {
-  let raw = '';
-  for (let at = 0; at < bytes.length; at += SPREAD_MAX)
-    raw += String.fromCharCode(...bytes.subarray(at, at + SPREAD_MAX));
-  return raw;
-}
-
-export const toBase64 = (bytes: Uint8Array): string => btoa(rawBytes(bytes));
+export const toBase64 = (bytes: Uint8Array): string => btoa(byteString(bytes));
 
 export const fromBase64 = (text: string): Uint8Array<ArrayBuffer> =>
   Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
@@ -45,7 +36,7 @@ export function textOfKey(escaped: string): string {
   if (text === null) return rawOf(escaped).replaceAll(/[^\x20-\x5b\x5d-\x7e]/g, shown);
   // Escape control characters, bidirectional overrides, and leading or trailing spaces.
   return text.replaceAll(/[\p{Cc}\p{Bidi_Control}\\]|^\p{Z}+|\p{Z}+$/gu, (sign) =>
-    Array.from(rawBytes(encoder.encode(sign)), shown).join(''),
+    Array.from(byteString(encoder.encode(sign)), shown).join(''),
   );
 }
 
@@ -56,7 +47,7 @@ export function keyOfText(text: string): string {
   const parts = text.split(/(\\x[\da-fA-F]{2}|\\[\\tnr])/);
   const raw = parts.map((part, at) =>
     at % 2 === 0
-      ? rawBytes(encoder.encode(part))
+      ? byteString(encoder.encode(part))
       : (controls[part] ?? String.fromCharCode(Number.parseInt(part.slice(2), 16))),
   );
   return escapedOf(raw.join(''));
