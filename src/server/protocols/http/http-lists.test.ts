@@ -88,6 +88,8 @@ test('a batch writes memcached flags, and a list returns them with the exact ttl
   await ask('POST', '/v1/batch', { body, headers: { 'Content-Type': 'application/json' } });
   assert.deepEqual(await (await ask('GET', '/v1/keys?exact=true')).json(), {
     keys: [{ key: 'k', version: 1, flags: 2 ** 32 - 1, ttlMs: 1_500 }],
+    version: 1,
+    isPartial: false,
     next: null,
   });
 });
