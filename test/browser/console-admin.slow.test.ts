@@ -248,9 +248,12 @@ describe('administration in the console', { skip: noBrowser }, () => {
     await button('Add permission').click();
     await dialog().getByLabel('Key prefix').last().fill('é\\xff');
     // The dialog stays open until the table has the change, so that the next edit does not start from the old role.
-    const reads = await holdRequests(page, /\/v1\/access/);
+    const write = await holdRequests(page, /\/v1\/access/, 'POST');
     const changed = page.waitForResponse((response) => response.request().method() === 'POST');
     await button('Save', dialog()).click();
+    await write.held;
+    const reads = await holdRequests(page, /\/v1\/access/);
+    write.release();
     await (await changed).finished();
     await reads.held;
     assert.ok(await dialog().isVisible());
