@@ -68,14 +68,14 @@ async function clusterTimeOf(
 ): Promise<number | undefined> {
   const expiring = type === 'hash' ? rows.filter(({ length }) => length > 2) : [];
   if (expiring.length === 0) return undefined;
-  const [field = '', , lastMs] = expiring.reduce((a, b) => (Number(b[2]) > Number(a[2]) ? b : a));
+  const [field = ''] = expiring.reduce((a, b) => (Number(b[2]) > Number(a[2]) ? b : a));
   const asked = ['HPEXPIRETIME', 'HPTTL'].map((command) => [command, name, 'FIELDS', '1', field]);
   const [[atMs], [leftMs]] = (await call(send, database, ...asked)) as readonly [
     readonly [number],
     readonly [number],
   ];
-  // If the last field has expired meanwhile, so have the others.
-  return leftMs < 0 ? Number(lastMs) : atMs - leftMs;
+  // The field has expired, or a client has deleted it or removed its expiry time. The times of this part then stay absolute.
+  return leftMs < 0 ? undefined : atMs - leftMs;
 }
 
 /** Checks that each collection of a file is complete. */
