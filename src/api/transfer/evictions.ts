@@ -77,6 +77,10 @@ export interface PrefixContents extends Amount {
   readonly expiring: number;
   /** True if there can be many more keys or bytes. */
   readonly isLowerBound: boolean;
+  /** True if `expiring` is extrapolated from the first keys, which can differ from the others. */
+  readonly isSampled: boolean;
+  /** True if `bytes` includes the actual size of every key. */
+  readonly hasAllBytes: boolean;
 }
 
 export async function contentsOf(store: KeyStore, prefix: string): Promise<PrefixContents> {
@@ -95,18 +99,36 @@ export async function contentsOf(store: KeyStore, prefix: string): Promise<Prefi
     bytes: quota?.bytes.used ?? sample.bytes * scale,
     expiring: sample.expiring * scale,
     isLowerBound: quota === undefined && (keys === COUNTED_MAX || sample.hasCollections),
+    isSampled: keys > sample.keys,
+    hasAllBytes: quota !== undefined || (keys <= sample.keys && !sample.hasCollections),
   };
 }
 
-/** The warning for a quota that would evict existing keys as soon as it is set, or null. */
-export function lossUnder(contents: PrefixContents, limits: QuotaLimits): string | null {
-  const { keys, expiring, isLowerBound } = contents;
+/** The warning for a quota that can evict existing keys as soon as it is set, or null. Null `contents` could not be read. */
+export function lossUnder(contents: PrefixContents | null, limits: QuotaLimits): string | null {
   if (limits.evict === undefined) return null;
-  const lost = excessOf(contents, limits.evict.startsWith('volatile') ? expiring : keys, limits);
-  if (lost > 0)
-    return `this quota evicts ${isLowerBound ? 'at least' : 'about'} ${lost} of the existing keys at once`;
-  const mayExceed = isLowerBound && (keys === COUNTED_MAX || limits.bytes !== undefined);
-  return mayExceed
-    ? 'this quota can evict existing keys at once: their total is unknown until it is set'
-    : null;
+  if (contents === null)
+    return 'the existing keys could not be counted, so this quota may evict any number of them';
+  const { keys, expiring, isLowerBound, isSampled, hasAllBytes } = contents;
+  const isVolatile = limits.evict.startsWith('volatile');
+  const lost = excessOf(contents, isVolatile ? expiring : keys, limits);
+  const isExcessUnknown =
+    (isLowerBound && keys === COUNTED_MAX) || (!hasAllBytes && limits.bytes !== undefined);
+  const mayLoseMore = isExcessUnknown || (isSampled && excessOf(contents, keys, limits) > lost);
+  if (lost === 0)
+    return mayLoseMore
+      ? 'this quota can evict existing keys at once: their number is unknown until it is set'
+      : null;
+  const estimate = `this quota evicts ${isLowerBound ? 'at least' : 'about'} ${lost} of the existing keys at once`;
+  return mayLoseMore && !isLowerBound ? `${estimate}, or more if the first keys are not typical` : estimate;
+}
+
+/** Like `lossUnder`, for a prefix. It never rejects, because a quota can be set without an estimate. */
+export async function estimateLoss(
+  store: KeyStore,
+  prefix: string,
+  limits: QuotaLimits,
+): Promise<string | null> {
+  if (limits.evict === undefined) return null;
+  return lossUnder(await contentsOf(store, prefix).catch(() => null), limits);
 }

@@ -1,6 +1,6 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { EVICTION_POLICIES } from '../../api/eviction-policies.ts';
-import { contentsOf, lossUnder } from '../../api/transfer/evictions.ts';
+import { estimateLoss } from '../../api/transfer/evictions.ts';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { defined } from '../../base/defined.ts';
 import { lineText } from '../../base/escape.ts';
@@ -102,8 +102,7 @@ function addSet(session: ClientSession, quota: Command, verb: 'add' | 'set'): Co
               'this prefix already has a quota: replace it with kvraft quota set',
             );
           const store = keyStoreOf(client, options.signal);
-          const contents = evict && (await contentsOf(store, encodeUtf8(names.stored(prefix))));
-          const loss = contents && lossUnder(contents, limits);
+          const loss = await estimateLoss(store, encodeUtf8(names.stored(prefix)), limits);
           await quotas.set(names.prefix(prefix), { ...limits, ...options });
           if (loss) printNotice(`warning: ${loss}`, given);
           const dropped = old === undefined ? [] : optionsOf(old).filter(([name]) => !(name in limits));

@@ -187,9 +187,8 @@ function useContents(prefix: string | null): PrefixContents | null | undefined {
 function useLoss(prefix: string | null, limits: QuotaLimits): string | null | undefined {
   const contents = useContents(limits.evict === undefined ? null : prefix);
   if (limits.evict === undefined || prefix === null) return null;
-  if (contents === null)
-    return 'The existing keys could not be counted, so this quota may evict any number of them.';
-  const loss = contents && lossUnder(contents, limits);
+  if (contents === undefined) return undefined;
+  const loss = lossUnder(contents, limits);
   return loss && sentence(loss);
 }
 
