@@ -38,6 +38,8 @@ export interface CheckedSource {
   readonly format: LoadFormat;
   /** Whether each entry is one line. */
   readonly isLines: boolean;
+  /** True if loading the file twice would change some values twice. */
+  readonly hasAppends: boolean;
   /** Warnings about a valid file. */
   readonly warnings: readonly string[];
   /** Reads the entries of the file, or those after a position. */
@@ -76,10 +78,12 @@ export async function checkSource(source: LoadSource, given?: LoadFormat, base =
   const order = new PartOrder(name);
   let leased = 0;
   let isEmpty = true;
+  let hasAppends = false;
   const countLease = ({ lease = 0 }: Fields): void => void (leased += Number(lease) === 0 ? 0 : 1);
   for await (const line of file.texts()) {
     const { operation } = entryOf(line, countLease);
     isEmpty &&= operation === null;
+    hasAppends ||= operation?.op === 'append';
     order.next(operation?.op === 'collection' ? operation : null, line.number);
   }
   order.end();
@@ -94,6 +98,7 @@ export async function checkSource(source: LoadSource, given?: LoadFormat, base =
   return {
     format,
     isLines: file.layout === 'lines',
+    hasAppends,
     warnings,
     async *entries(after) {
       for await (const line of file.texts(after)) yield entryOf(line);

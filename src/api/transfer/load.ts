@@ -44,7 +44,7 @@ export interface LoadOptions {
   readonly onProgress: (bytes: number, total: number) => void;
 }
 
-export interface LoadResult extends Omit<CheckedSource, 'entries'> {
+export interface LoadResult extends Omit<CheckedSource, 'entries' | 'hasAppends'> {
   /** The number of lines that this run applied, or of entries if they are not lines. */
   readonly lines: number;
   /** The line at which this run started: 1, unless it resumed an interrupted load. */
@@ -132,13 +132,13 @@ export async function loadFile(
   options: LoadOptions,
 ): Promise<LoadResult> {
   const { name, bytes, format, isLines, warnings } = file;
-  const marker = new Marker(store, file.markKey);
+  const marker = new Marker(store, file);
   const known = await marker.read();
   const from = options.again || known.done === true ? START : known;
   let last = from;
   let lines = 0;
   const explained = (error: unknown, location: string): unknown => {
-    if (!(error instanceof KvraftError)) return error;
+    if (!(error instanceof KvraftError) || error instanceof MarkerRequired) return error;
     // A value that grew through appends in the source cluster can exceed the limit for a single put.
     const when = error.code === 'TOO_LARGE' ? 'raise the limit on the servers, then ' : '';
     const effect = marker.isAllowed ? 'to resume' : 'to start from the first line';
@@ -174,6 +174,9 @@ export async function loadFile(
   };
   try {
     for await (const steps of batches(file, from)) {
+      // A file that is refused for lack of a marker must not have replaced any collections.
+      if (file.hasAppends && lines === 0 && steps.some(({ operation }) => operation?.op === 'collection'))
+        await marker.advanceWith([], from);
       await Promise.all(steps.map(loadCollection));
       // The marker never points into a collection.
       const complete = steps.filter(({ operation }) => operation?.op !== 'collection' || !operation.hasMore);
@@ -209,23 +212,39 @@ const mayFitInParts = (error: unknown): boolean =>
   error instanceof KvraftError &&
   (error.code === 'TOO_LARGE' || (error.code === 'QUOTA_EXCEEDED' && !error.retryable));
 
-/** The progress marker in the cluster. A user who is not allowed to use its key loads without one. */
+class MarkerRequired extends KvraftError {
+  constructor(name: string) {
+    super(
+      'PERMISSION_DENIED',
+      `${name} has append lines, which need permission to read and write ${LOAD_PREFIX}: without a progress marker there, an interrupted load would have to start again and append twice`,
+    );
+  }
+}
+
+/** The progress marker in the cluster. A user who is not allowed to use its key loads without one, unless the file has appends. */
 class Marker {
   isAllowed = true;
   readonly #store: KeyStore;
   readonly #key: string;
+  readonly #file: CheckedFile;
   /** Null while there is no marker. */
   #version: number | null = null;
 
-  constructor(store: KeyStore, key: string) {
+  constructor(store: KeyStore, file: CheckedFile) {
     this.#store = store;
-    this.#key = key;
+    this.#key = file.markKey;
+    this.#file = file;
+  }
+
+  #continueWithout(): void {
+    if (this.#file.hasAppends) throw new MarkerRequired(this.#file.name);
+    this.isAllowed = false;
   }
 
   async read(): Promise<Mark> {
     const stored = await this.#store.get(this.#key).catch((error: unknown) => {
       if (!hasCode(error, 'PERMISSION_DENIED')) throw error;
-      this.isAllowed = false;
+      this.#continueWithout();
       return null;
     });
     this.#version = stored?.version ?? null;
@@ -243,7 +262,7 @@ class Marker {
       } catch (error) {
         if (!hasCode(error, 'PERMISSION_DENIED') || (error as KvraftError).index !== writes.length)
           throw error;
-        this.isAllowed = false;
+        this.#continueWithout();
       }
     }
     if (writes.length > 0) await this.#store.batch(writes);

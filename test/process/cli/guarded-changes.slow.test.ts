@@ -71,20 +71,35 @@ test('the command line guards changes of roles, quotas and data', async (t) => {
     assert.equal(await redis.get(key), 'new', stderr);
   });
 
-  await t.test('a user who cannot write the progress marker loads without one', async () => {
-    const root = { user: 'root', password: 'secret' };
-    const servers = `127.0.0.1:${ports.ClientPort}`;
-    await using anonymous = await connect({ servers });
-    await anonymous.access.setUser(root.user, { password: root.password, roles: ['admin'] });
-    await using admin = await connect({ servers, ...root });
-    await admin.access.enable();
-    for (const read of ['app/', '']) {
-      await admin.access.setRole('app', { read: [read], write: ['app/'] });
-      await admin.access.setUser('app', { password: 'secret', roles: ['app'] });
-      writeLines([{ key: 'app/key', value: read }]);
-      const env = { KVRAFT_USER: 'app', KVRAFT_PASSWORD: 'secret' };
-      const { stderr } = await kvraftIn({ env }, 'load', file, '--servers', servers);
-      assert.equal((await admin.get('app/key'))?.string(), read, stderr);
-    }
-  });
+  await t.test(
+    'a user who cannot write the progress marker loads without one, but cannot append',
+    async () => {
+      const root = { user: 'root', password: 'secret' };
+      const servers = `127.0.0.1:${ports.ClientPort}`;
+      await using anonymous = await connect({ servers });
+      await anonymous.access.setUser(root.user, { password: root.password, roles: ['admin'] });
+      await using admin = await connect({ servers, ...root });
+      await admin.access.enable();
+      for (const read of ['app/', '']) {
+        await admin.access.setRole('app', { read: [read], write: ['app/', 'redis/'] });
+        await admin.access.setUser('app', { password: 'secret', roles: ['app'] });
+        writeLines([{ key: 'app/key', value: read }]);
+        const env = { KVRAFT_USER: 'app', KVRAFT_PASSWORD: 'secret' };
+        const { stderr } = await kvraftIn({ env }, 'load', file, '--servers', servers);
+        assert.equal((await admin.get('app/key'))?.string(), read, stderr);
+
+        const list = { key: 'redis/0/list', collection: 'list', elements: [['a']] };
+        for (const first of [{ key: 'app/first', value: 'v' }, list]) {
+          writeLines([first, { op: 'append', key: 'app/key', value: '!' }]);
+          const refused = await kvraftIn({ env }, 'load', file, '--servers', servers);
+          assert.notEqual(refused.code, 0);
+          assert.match(refused.stderr, /has append lines, which need permission.*append twice/);
+          assert.deepEqual(
+            [await admin.get(first.key), (await admin.get('app/key'))?.string()],
+            [null, read],
+          );
+        }
+      }
+    },
+  );
 });
