@@ -63,6 +63,10 @@ export class ClientCore {
     return this.#connector.clusterId;
   }
 
+  get valueBytesMax(): number {
+    return this.#connector.valueBytesMax;
+  }
+
   get keyBytesMax(): number {
     return this.#connector.keyBytesMax;
   }

@@ -202,6 +202,37 @@ test('dialogs keep their word', { skip: noBrowser }, async (t) => {
     await button('Add again', dialog).waitFor();
   });
 
+  await t.test(
+    'edits and new Redis keys obey valueBytesMax, unless the value already exceeds it',
+    async () => {
+      const [long, text] = ['k'.repeat(400), 'x'.repeat(2_001)];
+      await client.put('sized/small', 'old');
+      await client.put('sized/large', 'old'.repeat(1_000));
+      await redis.set(long, 'old');
+      await client.settings.set('valueBytesMax', 2_000);
+      for (const key of ['sized/small', `redis/0/${long}`, 'sized/large']) {
+        await openKey(key);
+        await page.getByRole('tabpanel').getByText('old').waitFor();
+        await button('Edit').click();
+        await page.getByRole('textbox', { name: 'Value' }).fill(text);
+        await button('Save').click();
+        if (key === 'sized/large')
+          await page.getByRole('textbox', { name: 'Value' }).waitFor({ state: 'detached' });
+        else {
+          await seen(page, 'exceeds the limit of 2000 bytes');
+          await page.getByRole('textbox', { name: 'Value' }).fill('old');
+        }
+        assert.equal((await client.get(key))?.string(), key === 'sized/large' ? text : 'old');
+      }
+      await open('keys?in=redis%2F0%2Fnew%2F');
+      await button('New key').click();
+      await fill('Value', text);
+      await refused('exceeds the limit of 2000 bytes', 'Create');
+      await fill('Value', '');
+      await client.settings.reset('valueBytesMax');
+    },
+  );
+
   await t.test('a phone labels the expiry of a field, and cuts nothing off', async () => {
     await redis.hset('codes', 'login', '123456', 'owner', 'Ada');
     await redis.call('HEXPIRE', 'codes', 600, 'FIELDS', 1, 'login');

@@ -57,7 +57,7 @@ test('unsaved text is discarded only after confirmation', options, async () => {
   await press(page, 'Save');
   await press(page, 'Merge');
   assert.equal(await value.inputValue(), 'theirs\nmine');
-  const write = await holdRequests(page, /\/v1\/batch/, 'POST');
+  const write = await holdRequests(page, /\/v1\/keys\//, 'PUT');
   await press(page, 'Save');
   await write.held;
   assert.equal(await value.isEditable(), false, 'text that is typed now would be lost');

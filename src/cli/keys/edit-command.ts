@@ -3,8 +3,10 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import type { Command } from 'commander';
+import { call, redisKeyOf } from '../../api/collections/commands.ts';
+import { encodeUtf8, textOf } from '../../base/byte-strings.ts';
 import { utf8OrNull } from '../../base/utf8.ts';
-import { invalid, KvraftError } from '../../common/errors.ts';
+import { hasCode, invalid, KvraftError } from '../../common/errors.ts';
 import type { Client, Entry } from '../../client/index.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { foreignEnvironment } from '../memory/allocator.ts';
@@ -13,7 +15,7 @@ import { databaseOption, type KeyNaming } from './key-naming.ts';
 import { writeVersion } from './output.ts';
 import type { ClientSession } from '../connection/session.ts';
 import { KvClient } from '../../client/kv-client.ts';
-import { wrongType } from '../../client/collections.ts';
+import { redisOf, wrongType } from '../../client/collections.ts';
 import { temporaryDirectory } from '../../common/own-directories.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 
@@ -129,12 +131,35 @@ async function write(
   seen: Seen,
   signal: AbortSignal,
 ): Promise<number> {
-  if (seen === null) return (await client.put(key, value, { signal, ifAbsent: true })).version;
-  const { version: ifVersion, flags, ttl, readAtMs } = seen;
-  const leftMs = ttl === null ? null : Math.max(1, Math.ceil(ttl - (performance.now() - readAtMs)));
-  const options = { signal, ifVersion, flags, ...(leftMs !== null && { ttl: leftMs }) };
-  // Another protocol can have written a key or value that exceeds the limits for new ones.
-  return (await KvClient.bringingBack(client).put(key, value, options)).version;
+  const ttl =
+    seen?.ttl == null ? null : Math.max(1, Math.ceil(seen.ttl - (performance.now() - seen.readAtMs)));
+  const condition =
+    seen === null ? ({ ifAbsent: true } as const) : { ifVersion: seen.version, flags: seen.flags };
+  const put = async (writer: Client): Promise<number> =>
+    (await writer.put(key, value, { signal, ...condition, ...(ttl !== null && { ttl }) })).version;
+  const { keyBytesMax, valueBytesMax } = KvClient.partsOf(client).core;
+  const stored = encodeUtf8(key);
+  if (stored.length <= keyBytesMax && value.length <= valueBytesMax) return put(client);
+  // A key or value that already exceeds its limit is exempt from that one.
+  if (seen !== null && (value.length <= valueBytesMax || seen.value.length > valueBytesMax))
+    return put(KvClient.bringingBack(client));
+  const redisKey = redisKeyOf(stored);
+  // SET would clear the flags.
+  if (redisKey === null || (seen?.flags ?? 0) !== 0) return put(client);
+  // Only the server knows the limits of a Redis string, and applies them to SET.
+  const { send } = redisOf(
+    client,
+    signal,
+    seen === null ? {} : { fence: { lock: key, token: seen.version } },
+  );
+  const set = ['SET', redisKey.name, textOf(value), seen === null ? 'NX' : 'KEEPTTL'];
+  const [reply] = await call(send, redisKey.database, set).catch((error: unknown) => {
+    if (!hasCode(error, 'FENCED')) throw error;
+    return [null];
+  });
+  if (reply === null) throw new KvraftError('VERSION_MISMATCH', 'the key has another version');
+  // Redis commands report no version.
+  return (await client.get(key, { signal }))?.version ?? 0;
 }
 
 const isConflict = (error: unknown): error is KvraftError =>

@@ -71,6 +71,29 @@ test('the command line guards changes of roles, quotas and data', async (t) => {
     assert.equal(await redis.get(key), 'new', stderr);
   });
 
+  await t.test('an edit obeys the limit on values, unless the value already exceeds it', async () => {
+    const edit = async (bytes: number, ...args: string[]): Promise<string> => {
+      writeFileSync(file, 'x'.repeat(bytes));
+      const env = { VISUAL: `cp ${file}`, TMPDIR: cluster.folder };
+      const { code, stderr } = await kvraftIn({ env }, 'edit', ...args, '--config', cluster.configFile);
+      return code === 0 ? 'saved' : stderr;
+    };
+    await ok('put', 'plain', 'v');
+    assert.match(await edit(1_200_000, 'plain'), /valueBytesMax is 1048576/);
+    await redis.set('grown', 'v', 'EX', 600);
+    for (const name of ['grown', 'created']) {
+      assert.equal(await edit(1_200_000, name, '--db', '0'), 'saved');
+      assert.equal(await redis.strlen(name), 1_200_000);
+    }
+    assert.ok((await redis.ttl('grown')) > 0);
+    await ok('settings', 'set', 'valueBytesMax', '10000');
+    await redis.set('small', 'v');
+    for (const name of ['small', 'k'.repeat(400)])
+      assert.match(await edit(10_001, name, '--db', '0'), /limit of 10000/);
+    assert.equal(await edit(10_001, 'grown', '--db', '0'), 'saved');
+    await ok('settings', 'reset', 'valueBytesMax');
+  });
+
   await t.test(
     'a user who cannot write the progress marker loads without one, but cannot append',
     async () => {

@@ -105,6 +105,7 @@ const entries: Readonly<Record<string, Row>> = {
   'POST /v1/logout': route('nothing', [], () => ['POST', '/v1/logout']),
   'GET /metrics': page('login', '/metrics'),
   'GET /status': page('login', '/status'),
+  'GET /v1/limits': page('login', '/v1/limits'),
   'GET /v1/cluster': page('login', '/v1/cluster'),
   'GET /v1/cluster/series': page('login', '/v1/cluster/series'),
   'GET /v1/cluster/slow': page('login', '/v1/cluster/slow'),

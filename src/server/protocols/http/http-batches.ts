@@ -1,6 +1,7 @@
 import { invalid, type KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import type { Fence, KeyOp } from '../../../api/ops.ts';
+import type { SizeLimits } from '../../../api/http/limits.ts';
 import { Oversized, type WriteResult } from '../../service/kv-service.ts';
 import { batchFailureOf } from '../../../api/wire/op-failures.ts';
 import type { HttpExchange } from './http-exchange.ts';
@@ -148,3 +149,23 @@ export function batchRoute(options: HttpStore): HttpRoute {
     },
   });
 }
+
+/** Lets a client find out whether a write needs `restore`. */
+export const limitsRoute = ({ settings }: HttpStore): HttpRoute =>
+  route({
+    name: 'readLimits',
+    method: 'GET',
+    path: '/v1/limits',
+    about: "Returns this server's limits on the size of keys and values",
+    needs: 'name',
+    answers: {
+      200: {
+        about: 'the limits in bytes; redisValueBytesMax applies to the arguments of Redis commands',
+        json: record({ keyBytesMax: whole(0), valueBytesMax: whole(0), redisValueBytesMax: whole(0) }).schema,
+      },
+    },
+    answer(exchange) {
+      const { keyBytesMax, valueBytesMax, redisValueBytesMax } = settings;
+      exchange.answerJson({ keyBytesMax, valueBytesMax, redisValueBytesMax } satisfies SizeLimits);
+    },
+  });

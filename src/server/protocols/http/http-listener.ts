@@ -2,7 +2,7 @@ import { HttpConnection, type HttpConnectionSetup } from './http-connection.ts';
 import { HttpExchange } from './http-exchange.ts';
 import type { HttpHosts } from './http-hosts.ts';
 import { accessRoutes } from './http-access.ts';
-import { batchRoute } from './http-batches.ts';
+import { batchRoute, limitsRoute } from './http-batches.ts';
 import { redisRoute } from './http-redis.ts';
 import { changesRoute } from './http-changes.ts';
 import { withDescription } from './http-description.ts';
@@ -42,6 +42,7 @@ const httpRoutes = (options: HttpListenerOptions, logins: HttpLogins): readonly 
     ...keyRoutes(options),
     changesRoute(options),
     batchRoute(options),
+    limitsRoute(options),
     redisRoute(options),
     ...lockRoutes(options),
     ...loginRoutes(logins),

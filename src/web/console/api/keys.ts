@@ -1,4 +1,5 @@
 import { redisKeyOf, type CollectionType } from '../../../api/collections/commands.ts';
+import type { SizeLimits } from '../../../api/http/limits.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import { rawOf, toBase64 } from '../keys/key-text.ts';
@@ -108,27 +109,42 @@ interface Write {
   /** The lease that the key stays attached to. */
   readonly lease?: number | null;
   readonly flags?: number;
-  /** True for an edit of the existing value, which another protocol may have written with its own limits. */
-  readonly isEdit?: boolean;
+  /** The size of the value that is replaced, if the key exists. */
+  readonly existingBytes?: number | undefined;
+}
+
+/**
+ * Whether a write needs `restore` to pass the limits of plain keys. A Redis string has the limits of Redis, and a key or value that
+ * already exceeds its limit is exempt from that one. Rejects if the value is too large even so.
+ */
+async function needsRestore(key: string, bytes: number, existingBytes: number | undefined): Promise<boolean> {
+  const isRedis = redisKeyOf(key, databaseCount.value) !== null;
+  if (!isRedis && existingBytes === undefined) return false;
+  const { keyBytesMax, valueBytesMax, redisValueBytesMax } = await callJson<SizeLimits>('GET', 'v1/limits');
+  const ownMax = isRedis ? redisValueBytesMax : valueBytesMax;
+  const bytesMax = (existingBytes ?? 0) > ownMax ? limits.valueBytesCeiling : ownMax;
+  if (bytes > bytesMax)
+    throw new KvraftError('TOO_LARGE', `the value exceeds the limit of ${bytesMax} bytes (valueBytesMax)`);
+  return key.length > keyBytesMax || bytes > valueBytesMax;
 }
 
 /** Rejects with an `ApiError` with status 412 if the key was changed concurrently. */
 export async function writeValue(
   key: string,
   value: string | Blob,
-  { version, ttl, lease = null, flags = 0, isEdit = false }: Write,
+  { version, ttl, lease = null, flags = 0, existingBytes }: Write,
 ): Promise<void> {
   const body = new Blob([value]);
-  const hasOtherLimits = isEdit || redisKeyOf(rawOf(key), databaseCount.value) !== null;
   if (body.size > limits.valueBytesCeiling)
     throw new KvraftError('TOO_LARGE', `no value can have more than ${limits.valueBytesCeiling} bytes`);
-  if (hasOtherLimits || lease !== null || flags !== 0) {
+  const restore = await needsRestore(rawOf(key), body.size, existingBytes);
+  if (restore || lease !== null || flags !== 0) {
     const expiry = lease !== null ? { lease } : ttl !== null && { ttl };
     const condition = version === null ? { ifAbsent: true } : { ifVersion: version };
     const operations = [
       { op: 'put', key, base64: toBase64(await bytesOf(body)), ...expiry, flags, ...condition },
     ];
-    await callJson('POST', `v1/batch?restore=${hasOtherLimits}`, { json: { operations } });
+    await callJson('POST', `v1/batch?restore=${restore}`, { json: { operations } });
     return;
   }
   const query = ttl === null ? '' : `&ttl=${encodeURIComponent(ttl)}`;

@@ -170,7 +170,7 @@ export class OpenKey {
           // A TTL that the user has entered replaces the lease.
           lease: draft.ttl.trim() === '' ? (draft.seen?.facts?.lease ?? null) : null,
           flags: draft.seen?.facts?.flags ?? 0,
-          isEdit: draft.seen !== null && typeof value === 'string',
+          existingBytes: draft.seen?.size,
         });
         isWritten = true;
       } catch (error) {
