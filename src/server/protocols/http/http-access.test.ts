@@ -11,6 +11,7 @@ const APP = basic('app', 'pässword');
 
 interface Page {
   readonly isOn: boolean;
+  readonly version?: number;
   readonly token: string | null;
   readonly users: readonly { readonly name: string; readonly tokens: readonly object[] }[];
   readonly roles: readonly { readonly name: string }[];
@@ -138,4 +139,20 @@ test('a long list continues at its cursor', async (t) => {
     ['admin', 'app', ...names],
   );
   assert.deepEqual([second.users.length, second.next], [2, null]);
+});
+
+test('with ifVersion, a change of a role or user is refused after any other change', async (t) => {
+  const { store, change, list } = await open(t);
+  for (const body of [
+    { op: 'set-role', role: 'app', read: [''] },
+    { op: 'set-user', user: 'app', roles: [] },
+    { op: 'remove-role', role: 'app' },
+  ]) {
+    const { version: stale } = await list();
+    store.addToken('ada');
+    const { version } = await list();
+    assert.match(await change({ ...body, ifVersion: stale }), /^412 /, body.op);
+    assert.equal(store.machine.access.version, version);
+    assert.equal(await change({ ...body, ifVersion: version }), '200', body.op);
+  }
 });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { KvraftError } from '../../../common/errors.ts';
+import { RELEASE } from '../../../common/releases.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
 import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
 import { fill, head, RawClient, start } from '#test/support/server/protocols/http/http.js';
@@ -196,4 +197,42 @@ test('a client that half-closes after a lock request gets a response, unless it 
   assert.equal(await statusOf('{}'), '200');
   assert.equal(await statusOf('{}'), '409');
   assert.equal(await statusOf('{"wait":600}'), undefined);
+});
+
+test('Redis commands with a fence run only while the lock is held', async (t) => {
+  const { send, read, service } = await open(t);
+  service.machine.upgrade(RELEASE, service.logTimeMs);
+  const [, { token }] = await send('POST', '/v1/locks/job', { ttl: '1m' });
+  const run = (...command: string[]) =>
+    send('POST', '/v1/redis', { commands: [command], fence: { lock: 'job', token } });
+  assert.deepEqual(await run('SET', 'k', 'held'), [200, { replies: ['OK'] }]);
+  await send('DELETE', `/v1/locks/job?token=${Number(token)}`);
+  for (const [status, { code }] of [await run('SET', 'k', 'late'), await run('GET', 'k')])
+    assert.deepEqual([status, code], [412, 'FENCED']);
+  assert.equal(await read('redis/0/k'), 'held');
+});
+
+test('restore=true lifts the size limits, but neither permissions nor quotas', async (t) => {
+  const store = new GuardedStore(nodeClock, {}, RELEASE);
+  store.change(
+    { action: 'set-quota', prefix: 'app/full/', keys: 0 },
+    { action: 'set-quota', prefix: 'redis/0/full', keys: 0 },
+  );
+  store.catchUp();
+  const { send } = await open(t, { store });
+  const post = (path: string, body: object, login = 'app:pässword') =>
+    send('POST', path, body, { authorization: `Basic ${Buffer.from(login).toString('base64')}` });
+  const put = async (prefix: string, restore = true): Promise<number> => {
+    const operations = [{ op: 'put', key: prefix.padEnd(400, 'k'), value: 'v' }];
+    return (await post(`/v1/batch?restore=${restore}`, { operations }))[0];
+  };
+  assert.deepEqual(
+    [await put('app/', false), await put('app/'), await put('config/'), await put('app/full/')],
+    [413, 200, 403, 507],
+  );
+  const set = (key: string, login?: string) =>
+    post('/v1/redis?restore=true', { commands: [['SET', key, 'v']] }, login);
+  assert.equal((await set('k'))[0], 403);
+  assert.match(JSON.stringify(await set('full', 'ada:secret')), /quota/);
+  assert.deepEqual([store.valueOf('redis/0/k'), store.valueOf('redis/0/full')], [null, null]);
 });

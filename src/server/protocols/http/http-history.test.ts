@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { nodeClock } from '../../../base/node-clock.ts';
+import { RELEASE } from '../../../common/releases.ts';
 import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
 import { start } from '#test/support/server/protocols/http/http.js';
 
@@ -78,4 +79,27 @@ test('keys and lists can be read at an earlier version, with their flags and wha
   });
   for (const query of ['at=3&count=true', 'at=3&delimiter=/', 'end=b&delimiter=/', 'at=-1', 'at=99'])
     assert.equal((await ask('GET', `/v1/keys?${query}`)).status, 400, query);
+});
+
+test('reading at an earlier version requires read permission', async (t) => {
+  const store = new GuardedStore(nodeClock, {}, RELEASE);
+  const { ask } = await start(t, { store });
+  const as = (login: string) => ({
+    authorization: `Basic ${Buffer.from(login).toString('base64')}`,
+    'content-type': 'application/json',
+  });
+  const [admin, app] = [as('ada:secret'), as('app:pässword')];
+  for (const key of ['config/a', 'redis/0/secret'])
+    await ask('PUT', `/v1/keys/${key}`, { headers: admin, body: 'v' });
+  const at = store.machine.get('redis/0/secret')?.version;
+  const body = JSON.stringify({ commands: [['GET', 'secret']] });
+  const statusesOf = async (headers: typeof app): Promise<number[]> => [
+    (await ask('GET', `/v1/keys/config/a?at=${at}`, { headers })).status,
+    (await ask('GET', `/v1/keys/redis/0/secret?at=${at}`, { headers })).status,
+    (await ask('POST', `/v1/redis?at=${at}`, { headers, body })).status,
+  ];
+  assert.deepEqual(await statusesOf(admin), [200, 200, 200]);
+  assert.deepEqual(await statusesOf(app), [200, 403, 403]);
+  const list = await (await ask('GET', `/v1/keys?at=${at}`, { headers: app })).text();
+  assert.deepEqual([list.includes('config'), list.includes('secret')], [true, false]);
 });
