@@ -61,7 +61,7 @@ test('the console shows, edits, exports and imports Redis collections', { skip: 
   await page.keyboard.press('Enter');
   await begin('job 195', 'Remove');
   await redis.lpush('list', 'first');
-  await submit({}, 'Another client has changed this element');
+  await submit({}, 'The list has changed, so nothing was written');
   await row('job 189').waitFor();
   await begin('job 195', 'Remove');
   await submit();

@@ -190,6 +190,21 @@ test('dialogs keep their word', { skip: noBrowser }, async (t) => {
     assert.equal(await redis.exists('tags'), 0);
   });
 
+  await t.test('a list that has shifted is a conflict, even if the index has an equal element', async () => {
+    for (const [action, confirmation] of [
+      ['Change', 'Save'],
+      ['Remove', 'Remove'],
+    ] as const) {
+      await redis.multi().del('shifted').rpush('shifted', 'a', 'x', 'x').exec();
+      await openKey('redis/0/shifted');
+      await button(action, row('x').first()).click();
+      await redis.lpop('shifted');
+      if (action === 'Change') await fill('Value', 'mine');
+      await refused('The list has changed, so nothing was written', confirmation);
+      assert.deepEqual(await redis.lrange('shifted', 0, -1), ['x', 'x']);
+    }
+  });
+
   await t.test('a write without a reply may have been applied', async () => {
     await redis.rpush('jobs', 'first');
     await openKey('redis/0/jobs');

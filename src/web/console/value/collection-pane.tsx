@@ -35,6 +35,8 @@ export interface ElementEdit {
   readonly type: CollectionType;
   readonly action: 'Add' | 'Change' | 'Remove';
   readonly element?: Element;
+  /** The version of the key before the element was read. */
+  readonly version: number;
 }
 
 /** Shows one page of a Redis collection, and follows its changes. */
@@ -42,7 +44,9 @@ export function CollectionPane({ open, type, entry: { version }, onEdit }: Colle
   const kind = kinds[type];
   // The cursors of the pages that led to this one, and its own.
   const [cursors, setCursors] = useState<readonly string[]>([START]);
-  const [page, setPage] = useState<(Page & { readonly cursor: string }) | null>(null);
+  const [page, setPage] = useState<(Page & { readonly cursor: string; readonly version: number }) | null>(
+    null,
+  );
   const [fault, setFault] = useState<unknown>(null);
   const cursor = cursors.at(-1) ?? START;
   useEffect(() => {
@@ -52,7 +56,7 @@ export function CollectionPane({ open, type, entry: { version }, onEdit }: Colle
       .then(async ({ rows, next }) => ({ rows: await withTimesOf(source, rows), next }))
       .then(
         (found) => {
-          setPage({ ...found, cursor });
+          setPage({ ...found, cursor, version });
           setFault(null);
         },
         (error: unknown) => end.signal.aborted || setFault(error),
@@ -61,7 +65,11 @@ export function CollectionPane({ open, type, entry: { version }, onEdit }: Colle
   }, [open, type, cursor, version]);
   const isOff = isLeaderless.value || !can('write', open.key);
   const button = (action: ElementEdit['action'], element: Element) => (
-    <Button kind="quiet" disabled={isOff} onClick={() => onEdit({ type, action, element })}>
+    <Button
+      kind="quiet"
+      disabled={isOff}
+      onClick={() => onEdit({ type, action, element, version: page?.version ?? version })}
+    >
       {action}
     </Button>
   );
@@ -106,7 +114,7 @@ export function CollectionPane({ open, type, entry: { version }, onEdit }: Colle
   return (
     <section class="collection">
       <div class="value-actions">
-        <Button disabled={isOff} onClick={() => onEdit({ type, action: 'Add' })}>
+        <Button disabled={isOff} onClick={() => onEdit({ type, action: 'Add', version })}>
           Add element
         </Button>
         <Button disabled={cursors.length === 1} onClick={() => setCursors(cursors.slice(0, -1))}>
@@ -146,7 +154,7 @@ interface ElementDialogProps {
 }
 
 export function ElementDialog({ open, edit, onClose }: ElementDialogProps) {
-  const { type, action, element } = edit;
+  const { type, action, element, version } = edit;
   const kind = kinds[type];
   const labels = kind.inputs ?? kind.columns;
   const [row, setRow] = useState(element?.row ?? labels.map(() => ''));
@@ -159,8 +167,7 @@ export function ElementDialog({ open, edit, onClose }: ElementDialogProps) {
   const isChanged = row.some((item, at) => item !== (element?.row[at] ?? ''));
   const confirmClose = useUnsaved(isChanged);
   // The other changes find out by their conditions that they have been applied.
-  const mayRepeat =
-    isInDoubt(fault) && (type === 'list' ? action !== 'Change' : type === 'stream' && action === 'Add');
+  const mayRepeat = isInDoubt(fault) && action === 'Add' && (type === 'list' || type === 'stream');
   const write = (): ElementWrite => {
     if (element === undefined) return kind.add(key.name, row);
     return action === 'Change' && kind.change !== undefined
@@ -172,7 +179,7 @@ export function ElementDialog({ open, edit, onClose }: ElementDialogProps) {
     if (isBusy) return;
     setBusy(true);
     try {
-      await writeElement(open.key, key, write());
+      await writeElement(open.key, key, write(), version);
       await open.load();
       toast(action === 'Remove' ? 'Removed.' : 'Saved.');
       ownChanges.value++;

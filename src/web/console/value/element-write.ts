@@ -1,4 +1,4 @@
-/** Changes one element of a collection if it is as the user saw it, whatever other clients do to the rest. */
+/** Changes one element of a collection if it is as the user saw it. Except in a list, other clients can change the rest meanwhile. */
 import {
   call,
   ReplyError,
@@ -20,6 +20,8 @@ export interface Condition {
 
 export interface ElementWrite {
   readonly conditions: readonly Condition[];
+  /** True if the whole key must be unchanged: after any change, an index can refer to another element with the same value. */
+  readonly isByIndex?: true;
   readonly commands: Commands;
 }
 
@@ -44,10 +46,25 @@ const ATTEMPTS_MAX = 20;
 
 const unmet = ({ otherwise }: Condition): KvraftError => new KvraftError('VERSION_MISMATCH', otherwise);
 
-/** `storeKey` is the percent-encoded name of `key` in the store. */
-export async function writeElement(storeKey: string, key: RedisKey, write: ElementWrite): Promise<void> {
+/** `storeKey` is the percent-encoded name of `key` in the store, and `version` is its version before the element was read. */
+export async function writeElement(
+  storeKey: string,
+  key: RedisKey,
+  write: ElementWrite,
+  version: number,
+): Promise<void> {
   const { conditions, commands } = write;
   const { database, name } = key;
+  if (write.isByIndex)
+    return void (await call(sendRedis({ ifVersion: version }), database, ...commands).catch(
+      (error: unknown) => {
+        if (!hasCode(error, 'VERSION_MISMATCH')) throw error;
+        throw new KvraftError(
+          'VERSION_MISMATCH',
+          'the list has changed, so nothing was written: cancel and try again',
+        );
+      },
+    ));
   if (conditions.length === 0) return void (await call(sendRedis({}), database, ...commands));
   const steps = [
     ...conditions.map(({ command, reply }) => [command, reply === null ? 'nil' : `=${reply}`] as const),

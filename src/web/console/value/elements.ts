@@ -91,15 +91,17 @@ export const kinds: Readonly<Record<CollectionType, Kind>> = {
     columns: ['Value'],
     cursor: 'Index',
     add: (key, row) => adding(key, ['RPUSH', key, ...row]),
-    change: (key, { index, row: [value] }, row) => ({
-      conditions: [unchanged(['LINDEX', key, String(index)], value)],
+    change: (key, { index }, row) => ({
+      conditions: [],
+      isByIndex: true,
       commands: [['LSET', key, String(index), ...row]],
     }),
-    remove(key, { index, row: [value] }) {
+    remove(key, { index }) {
       // Redis removes list elements only by value.
       const unique = crypto.getRandomValues(new Uint32Array(4)).join();
       return {
-        conditions: [unchanged(['LINDEX', key, String(index)], value)],
+        conditions: [],
+        isByIndex: true,
         commands: [
           ['LSET', key, String(index), unique],
           ['LREM', key, '1', unique],
