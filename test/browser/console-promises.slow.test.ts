@@ -155,6 +155,19 @@ test('dialogs keep their word', { skip: noBrowser }, async (t) => {
     await submit('Create quota');
   });
 
+  await t.test('a resumed import says in a dialog that it has skipped lines', async () => {
+    const lines = Array.from({ length: 501 }, (_, at) => `{"key":"resumed/${at}","value":"v"}\n`);
+    await client.quotas.set('resumed/', { keys: 500 });
+    await open('keys');
+    await button('Import').click();
+    const file = { name: 'resumed.jsonl', mimeType: 'text/plain', buffer: Buffer.from(lines.join('')) };
+    await dialog.getByLabel('File', { exact: true }).setInputFiles(file);
+    await refused('loaded up to line 500', 'Import');
+    await client.quotas.remove('resumed/');
+    await button('Import', dialog).click();
+    await says('resuming at line 501');
+  });
+
   const changeBesideCounter = async (value: string): Promise<void> => {
     await button('Change', row('name')).click();
     await redis.hincrby('user', 'visits', 1);

@@ -68,7 +68,8 @@ export function ImportDialog({ onClose }: KeysDialogProps) {
     ).finally(() => ownChanges.value++);
     const summary = loadSummary(checked.name, result);
     const warnings = [...evictions, ...result.warnings, ...(result.isClosed ? [] : [STILL_OPEN])];
-    if (warnings.length > 0) return setOutcome({ summary, warnings });
+    // A resumed import has skipped lines, which the user must not miss.
+    if (warnings.length > 0 || result.firstLine > 1) return setOutcome({ summary, warnings });
     toast(sentence(summary));
     onClose();
   };

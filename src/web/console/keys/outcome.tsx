@@ -18,7 +18,7 @@ export const Warnings = ({ warnings }: Pick<OutcomeProps, 'warnings'>) => (
   </>
 );
 
-/** The result of a task with warnings, which a notification would show too briefly. */
+/** The result of a task that needs attention, which a notification would show too briefly. */
 export const Outcome = ({ title, summary, warnings, onClose }: OutcomeProps) => (
   <Dialog title={title} onClose={onClose} actions={<Button onClick={onClose}>Close</Button>}>
     <p>{sentence(summary)}</p>
