@@ -1,13 +1,10 @@
 /** Escapes untrusted text, so that it is safe to show on a terminal. */
 import { isUtf8 } from 'node:buffer';
+import { escapedByte, hex, lineOfBinary, lineOfText } from './escape-line.ts';
 
 /** Control characters other than tabs and line endings, and the characters that reorder text. */
 const UNSAFE = /(?!\t|\n|\r\n)[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu;
-const ESCAPES: Readonly<Record<string, string>> = { '\\': '\\\\', '\t': '\\t', '\n': '\\n', '\r': '\\r' };
 
-const hex = (character: string, digits: number): string =>
-  character.charCodeAt(0).toString(16).padStart(digits, '0');
-const escapedByte = (character: string): string => ESCAPES[character] ?? `\\x${hex(character, 2)}`;
 const asBuffer = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 
 /** JSON stays valid: it has no raw characters below U+0020, and the others get the escapes of JSON. */
@@ -30,10 +27,6 @@ export function escapeBytes(bytes: Uint8Array): string {
  */
 export function lineText(bytes: Uint8Array): string {
   return isUtf8(bytes)
-    ? asBuffer(bytes)
-        .toString()
-        .replaceAll(/[\p{Cc}\\]/gu, escapedByte)
-    : asBuffer(bytes)
-        .toString('latin1')
-        .replaceAll(/[^\x20-\x5b\x5d-\x7e]/g, escapedByte);
+    ? lineOfText(asBuffer(bytes).toString())
+    : lineOfBinary(asBuffer(bytes).toString('latin1'));
 }

@@ -3,6 +3,7 @@
  * the console through the HTTP API. Keys and prefixes have one byte per character. Methods reject with a `KvraftError`.
  */
 import type { Clock } from '../../base/clock.ts';
+import { lineOfBinary, lineOfText } from '../../base/escape-line.ts';
 import { toJson, type CollectionType, type JsonBytes, type Send } from '../collections/commands.ts';
 import type { Quota } from '../http/access.ts';
 import type { KeyRange } from '../transaction.ts';
@@ -66,17 +67,10 @@ export interface KeyStore {
   quotas(): Promise<readonly Quota[]>;
 }
 
-const ESCAPES: Readonly<Record<string, string>> = { '\\': '\\\\', '\t': '\\t', '\n': '\\n', '\r': '\\r' };
-
-const escaped = (character: string): string =>
-  ESCAPES[character] ?? `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`;
-
 /** A key in a message. Control characters and invalid UTF-8 are escaped. */
 export function keyText(key: string): string {
   const text = toJson(key);
-  return typeof text === 'string'
-    ? text.replaceAll(/[\p{Cc}\\]/gu, escaped)
-    : key.replaceAll(/[^\x20-\x5b\x5d-\x7e]/g, escaped);
+  return typeof text === 'string' ? lineOfText(text) : lineOfBinary(key);
 }
 
 export const quotedKey = (key: string): string => `"${keyText(key).replaceAll('"', '\\"')}"`;
