@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { Redis, type RedisOptions } from 'ioredis';
+import { isTmpfs } from '#dist/common/memory-files.js';
 import { commandIn, type CommandResult } from './command.ts';
 import { freePorts } from './ports.ts';
 import { executableOf, until } from './processes.ts';
@@ -66,10 +67,14 @@ export const KVRAFT = [process.execPath, executableOf(process.env['KVRAFT_TEST_B
 const directories: string[] = [];
 process.on('exit', () => directories.forEach((path) => rmSync(path, { recursive: true, force: true })));
 
-export function newDirectory(): string {
-  directories.push(mkdtempSync(join(tmpdir(), 'kvraft-test-')));
+export function newDirectory(parent = tmpdir()): string {
+  directories.push(mkdtempSync(join(parent, 'kvraft-test-')));
   return directories.at(-1)!;
 }
+
+/** Where the temporary directory is a tmpfs, /var/tmp is still on a disk. */
+export const newDirectoryOnDisk = (): string =>
+  newDirectory(isTmpfs(statfsSync(tmpdir())) ? '/var/tmp' : tmpdir());
 
 export class RedisService {
   readonly directory: string;

@@ -9,7 +9,7 @@ import { connect } from '#dist/client/index.js';
 import { kvraft } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster } from '../../support/processes.ts';
-import { RedisService } from '../../support/redis-service.ts';
+import { newDirectoryOnDisk, RedisService } from '../../support/redis-service.ts';
 import { bytesOf, EtcdClient } from '../../support/server/protocols/etcd/etcd.ts';
 
 const SECRET = 'burn-after-reading';
@@ -22,7 +22,8 @@ const filesWithSecret = (directory: string): string[] =>
     .filter((path) => readFileSync(path).includes(SECRET));
 
 test('redis-server without persistence withholds deleted values, and kvraft compact erases them', async (t) => {
-  const service = await RedisService.create(t);
+  // On a tmpfs, the server has no reason for its warning.
+  const service = await RedisService.create(t, newDirectoryOnDisk());
   const flags = ['--save', '', '--appendonly', 'no'];
   let server = await service.start('kvraft', ...flags);
   let redis = service.client();
