@@ -62,8 +62,10 @@ export async function editAccess(edit: AccessEdit, terms: EditTerms): Promise<vo
       );
     }
     const lifted = liftedBy(state, edit);
-    if (lifted.length > 0 && !terms.accepts(lifted))
-      throw invalid(`this would add permissions, because ${lifted.join(', and ')}; ${terms.advice}`);
+    if (lifted.length > 0 && !(canBeAccepted(edit) && terms.accepts(lifted))) {
+      const advice = canBeAccepted(edit) ? terms.advice : 'first change the roles of its users';
+      throw invalid(`this would add permissions, because ${lifted.join(', and ')}; ${advice}`);
+    }
     try {
       return void (await terms.write(state.version));
     } catch (error) {
@@ -71,6 +73,9 @@ export async function editAccess(edit: AccessEdit, terms: EditTerms): Promise<vo
     }
   }
 }
+
+/** The server refuses to remove a role that restricts a user, whatever the administrator accepts. */
+export const canBeAccepted = (edit: AccessEdit): boolean => !('role' in edit) || edit.grants !== null;
 
 const subjectOf = ({ roles, users }: AccessState, edit: AccessEdit): string | undefined =>
   JSON.stringify(

@@ -69,9 +69,14 @@ test('dialogs keep their word', { skip: noBrowser }, async (t) => {
     await client.access.setUser('ada', { roles: ['reader', 'writer'] });
     await row('writer').waitFor();
     await button('Delete reader').click();
-    await says('the role "reader" would no longer restrict Redis commands');
-    await dialog.getByLabel('I understand').check();
-    await submit('Delete role');
+    await button('Delete role', dialog).click();
+    await says(
+      'the role "reader" would no longer restrict Redis commands; first change the roles of its users',
+    );
+    await submit('Cancel');
+    await client.access.setUser('ada', { roles: ['writer'] });
+    await client.access.removeRole('reader');
+    await row('reader').waitFor({ state: 'detached' });
   });
 
   await t.test('a role, the roles of a user and a quota that have changed are conflicts', async () => {

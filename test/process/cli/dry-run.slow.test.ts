@@ -30,7 +30,12 @@ async function output(line: string, input?: string): Promise<string> {
 const jsonOf = async <T>(line: string, input?: string): Promise<T> =>
   JSON.parse(await output(`${line} --json`, input)) as T;
 
-for (const line of ['context add only kvraft-cluster', 'app add mail --db 1', 'quota add k --keys 1'])
+for (const line of [
+  'context add only kvraft-cluster',
+  'app add mail --db 1',
+  'quota add k --keys 1',
+  'role add spare --read k',
+])
   await output(line);
 
 const tokenOf = (user: string): string => read(deployment.path(`clients/${user}/token`)).trim();
@@ -81,7 +86,7 @@ test('a dry run of each command says what it would do, and changes nothing', asy
     'user remove': 'mail',
     'role add': 'reader --read k',
     'role set': 'mail --read k --lift-restrictions',
-    'role remove': 'mail --lift-restrictions',
+    'role remove': 'spare',
     'token create': 'mail',
     'token remove': tokenOf('mail'),
     'token recover': '--config kvraft-cluster/server-0/config.json',

@@ -19,7 +19,6 @@ test('the command line guards changes of roles, quotas and data', async (t) => {
     const before = await ok('role', 'list');
     const removals = [
       ['role', 'set', 'reader', '--rule', '~app:*'],
-      ['role', 'remove', 'reader'],
       ['user', 'roles', 'ada', 'writer'],
     ];
     for (const args of [...removals, [...removals[0]!, '--dry-run']]) {
@@ -27,9 +26,12 @@ test('the command line guards changes of roles, quotas and data', async (t) => {
       assert.equal(code, 2, args.join(' '));
       assert.match(stderr, /would add permissions.*"reader".*--lift-restrictions/);
     }
+    const { stderr: refusal } = await run('role', 'remove', 'reader');
+    assert.match(refusal, /would add permissions.*"reader".*first change the roles of its users/);
     assert.equal(await ok('role', 'list'), before);
     await ok('role', 'set', 'reader', '--rule', '~app:*', '--rule=-@all');
-    await ok('role', 'remove', 'reader', '--lift-restrictions');
+    await ok('user', 'roles', 'ada', 'writer', '--lift-restrictions');
+    await ok('role', 'remove', 'reader');
     assert.match((await run('role', 'add', 'writer')).stderr, /already exists/);
   });
 

@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { liftedBy } from '../../../api/access-edits.ts';
+import { canBeAccepted, liftedBy } from '../../../api/access-edits.ts';
 import type { Access, AccessChange } from '../../../api/http/access.ts';
 import { Button, Dialog, Notice, toast } from '../../ui/index.ts';
 import { access, changeIfCurrent, editOf, readAccess, type changeAccess } from '../api/access.ts';
@@ -40,7 +40,7 @@ export function ChangeDialog(props: ChangeDialogProps) {
   const [seen] = useState(access.value as Access);
   const state = access.value ?? seen;
   const edit = change && editOf(change);
-  const lifted = edit === null ? [] : liftedBy(state, edit);
+  const lifted = edit !== null && canBeAccepted(edit) ? liftedBy(state, edit) : [];
   const lockout = change && lockoutOf(state, change);
   const warnings = [
     lockout,
