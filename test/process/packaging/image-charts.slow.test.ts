@@ -5,11 +5,11 @@ import { bitnamiChart, redisHaChart } from '../../support/deployments/charts.ts'
 import { Deployment } from '../../support/deployments/deployment.ts';
 import { restartFromZero, runLifeCycle } from '../../support/deployments/life-cycle.ts';
 import { opstreeOperator, spotahomeOperator } from '../../support/deployments/operators.ts';
-import { valkeyChart, type Service } from '../../support/deployments/shapes.ts';
+import { valkeyChart } from '../../support/deployments/shapes.ts';
 import { imageNode, ImageStore } from '../../support/image.ts';
 import { whyNoNamespaces } from '../../support/namespaces.ts';
 import { skipWithout } from '../../support/platforms.ts';
-import { useProductionTimeouts } from '../../support/processes.ts';
+import { until, useProductionTimeouts } from '../../support/processes.ts';
 import { whyWithout } from '../../support/programs.ts';
 import { buildOriginal } from '../../support/redis-services.ts';
 
@@ -52,12 +52,14 @@ for (const [name, shape, swap] of [
 
 test("Bitnami's chart with Sentinels takes a rolling update while its master is not pod 0", { skip }, () =>
   Deployment.run(store, bitnamiChart(true), 'original', async (deployment) => {
-    const [first, second] = deployment.servers as [Service, Service];
+    const first = deployment.servers[0]!;
     assert.equal(await deployment.ask(first, 'incr orders\nwait 2 30000'), '1 2');
-    await deployment.ask(second, 'config set replica-priority 1');
-    await deployment.remove(first);
-    await deployment.startInOrder([first]);
-    assert.notEqual(await deployment.settled(), first);
+    assert.equal(await deployment.askSentinel(deployment.sentinels[0]!, 'sentinel failover shop'), 'OK');
+    await until(
+      'pod 0 is a replica',
+      async () => (await deployment.ask(first, 'role')).startsWith('slave'),
+      60_000,
+    );
     assert.equal(await deployment.ask(await deployment.settled(), 'incr orders\nwait 2 30000'), '2 2');
     deployment.system = 'kvraft';
     await deployment.roll();
