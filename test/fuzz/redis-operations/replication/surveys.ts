@@ -293,7 +293,9 @@ async function surveySentinel(operator: Operator): Promise<void> {
   for (const subcommand of ['master', 'replicas', 'sentinels'])
     await compareFields(operator, `sentinel-${subcommand}`, async (deployment) => {
       const reply = await deployment.ask(deployment.get('X'), `SENTINEL ${subcommand} ${MASTER_NAME}`);
-      const words = wordsIn(reply.replaceAll(/([012])\1{39}/g, 'id').replaceAll(`${HOST}:`, 'address:'));
+      // Valkey keeps what another Sentinel has said in the last failover, although the master is up.
+      const current = reply.replaceAll('sentinel,master_down', 'sentinel');
+      const words = wordsIn(current.replaceAll(/([012])\1{39}/g, 'id').replaceAll(`${HOST}:`, 'address:'));
       return Object.fromEntries(
         words.flatMap((word, at) => (at % 2 === 0 ? [[word, words[at + 1]!] as const] : [])),
       );
