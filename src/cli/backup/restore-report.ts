@@ -6,7 +6,6 @@ import { lineText } from '../../base/escape.ts';
 import type { Comparison, KeyGroup } from '../../backup/restore/prefix-keys.ts';
 import type { Replacement } from '../../backup/restore/replace.ts';
 import type { RestoreRequest, RestoreResult } from '../../backup/restore/restore.ts';
-import { exitCodes } from '../../common/exit-codes.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { ClientSession } from '../connection/session.ts';
 import type { KeyNaming } from '../keys/key-naming.ts';
@@ -29,18 +28,16 @@ export function reporterFor(naming: KeyNaming, options: Parameters<typeof create
   return { ...reporter, notice: (message) => reporter.notice(naming.inMessage(message)) };
 }
 
-/** Returns the exit code, which for a dry run is that of the real run. */
 export async function printResult(
   session: ClientSession,
   result: RestoreResult,
   shown: Shown,
   naming: KeyNaming,
-): Promise<number> {
+): Promise<void> {
   const { json, quiet, dryRun } = shown;
   if (json) await session.write(`${reportJson(result, shown, naming)}\n`);
   else if (dryRun && !quiet) await session.write(`${reportText(result, shown, naming)}\n`);
   else if (!quiet) console.error(reportText(result, shown, naming));
-  return 'conflict' in result && result.conflict !== null ? exitCodes.failed : exitCodes.done;
 }
 
 function reportText(result: RestoreResult, { into, existing, decidedBy }: Shown, naming: KeyNaming): string {

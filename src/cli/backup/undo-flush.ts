@@ -11,6 +11,7 @@ import { requireDatabase } from '../../client/databases.ts';
 import type { Client, Moment } from '../../client/index.ts';
 import { versionAt } from '../../client/past.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
+import { exitCodes } from '../../common/exit-codes.ts';
 import type { ClusterOptions } from '../connection/contexts.ts';
 import type { ClientSession } from '../connection/session.ts';
 import { KeyNaming, type DatabaseOptions } from '../keys/key-naming.ts';
@@ -65,7 +66,8 @@ export async function undoFlush(
   const result = await restoreFlushed(client, source, request).catch((error: unknown) => {
     throw naming.inError(error);
   });
-  return printResult(session, result, { ...request, decidedBy: '--keep-newer or --into-db' }, naming);
+  await printResult(session, result, { ...request, decidedBy: '--keep-newer or --into-db' }, naming);
+  return 'conflict' in result && result.conflict !== null ? exitCodes.failed : exitCodes.done;
 }
 
 async function recordedFlushes(

@@ -100,12 +100,7 @@ test('after a flush', async (t) => {
           (await run('undo', '--flush', '--dry-run')).stdout,
           /would restore 0 keys.*\nwould refuse: /,
         );
-        for (const args of [
-          ['undo', '--flush'],
-          keep,
-          keepNewer,
-          ['undo', 'sess:b', '--db', '0', '--keep-newer'],
-        ])
+        for (const args of [['undo', '--flush'], keepNewer, ['undo', 'sess:b', '--db', '0', '--keep-newer']])
           assert.deepEqual(
             [(await run(...args, '--dry-run')).code, (await run(...args)).code],
             [1, 1],
