@@ -72,6 +72,8 @@ export class ReplicaSet implements Replication {
   readonly #source: ReplicaSource;
   readonly #ended = new AbortController();
   #onJoined: (() => void) | null = null;
+  /** Set until a restarted primary has had a leader with which to apply its configuration. */
+  #configuringSinceMs: number | null = null;
 
   constructor(parts: ReplicaSetParts) {
     const { server, configured, translation } = parts;
@@ -111,6 +113,18 @@ export class ReplicaSet implements Replication {
 
   get ownRules(): OwnRules | null {
     return this.#shared.ownRules;
+  }
+
+  get settingsDelay(): Promise<unknown> | null {
+    if (!this.#isConfiguring) return null;
+    return poll(() => !this.#isConfiguring, { ...AWAITING_USERS, clock: this.#parts.clock });
+  }
+
+  /** Without a quorum, commands must get their replies in the end. */
+  get #isConfiguring(): boolean {
+    if (this.#configuringSinceMs === null || this.#ended.signal.aborted) return false;
+    const waitedMs = this.#parts.clock.monotonicMs() - this.#configuringSinceMs;
+    return waitedMs < AWAITING_USERS.timeoutMs || this.#source.member.local.hasLeader === true;
   }
 
   get hasOwnFile(): boolean {
@@ -243,11 +257,17 @@ export class ReplicaSet implements Replication {
       this.loginDelay = poll(() => !isAwaitingUsers(), { ...AWAITING_USERS, clock }).finally(
         () => (this.loginDelay = null),
       );
-    if (configure !== null)
-      repeat(
-        () => (this.loginDelay === null ? SETTINGS_EVERY_MS : AWAITING_USERS.delayMs),
-        () => this.#shared.apply(configure),
-      );
+    if (configure !== null) {
+      if (this.role.isPrimary && this.#source.member.record.stage === 'member')
+        this.#configuringSinceMs = clock.monotonicMs();
+      const apply = async (): Promise<boolean> => {
+        const { hasLeader } = this.#source.member.local;
+        const isDone = await this.#shared.apply(configure);
+        if (hasLeader === true) this.#configuringSinceMs = null;
+        return isDone;
+      };
+      repeat(() => (this.#isConfiguring ? AWAITING_USERS.delayMs : SETTINGS_EVERY_MS), apply);
+    }
     repeat(TICK_MS, async () => {
       this.#shared.record();
       await this.role.tick();

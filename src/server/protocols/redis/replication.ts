@@ -142,6 +142,8 @@ export interface Replication {
   readonly delay: Promise<void> | null;
   /** Logins wait for it, while a restarted primary gives the cluster its edited users. */
   readonly loginDelay: Promise<unknown> | null;
+  /** Administrative commands wait for it, because the configuration of a restarted primary would undo their changes. */
+  readonly settingsDelay: Promise<unknown> | null;
   /** `min-replicas-to-write`. */
   readonly replicasMin: number;
   /** `replica-priority`. */

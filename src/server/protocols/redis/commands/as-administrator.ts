@@ -7,9 +7,13 @@ export function asAdministrator(
   run: (done: (result: Result) => void) => void,
   action = command,
 ): ResultOrTask {
-  const { setup, principal, deadlineMs } = client;
-  return (done) =>
-    setup.service.authorize(principal, { type: 'admin', action, command }, deadlineMs, (denial) =>
+  const { setup, principal } = client;
+  const start = (done: (result: Result) => void): void => {
+    const delay = setup.cluster.replication?.settingsDelay ?? null;
+    if (delay !== null) return void delay.then(() => principal.guard.run(start, done));
+    setup.service.authorize(principal, { type: 'admin', action, command }, client.deadlineMs, (denial) =>
       denial === null ? run(done) : done(denial),
     );
+  };
+  return start;
 }
