@@ -292,6 +292,8 @@ test('dialogs keep their word', { skip: noBrowser }, async (t) => {
     await client.access.setRole('no-scripts', { deny: ['eval'] });
     await client.access.setUser(login.user, { password: login.password, roles: ['admin', 'no-scripts'] });
     await using admin = await connect({ servers: `127.0.0.1:${cluster.address(0).ClientPort}`, ...login });
+    // The page closes its dialog by itself once it needs a login.
+    await open('keys');
     await admin.access.enable();
     await redis.auth(login.user, login.password);
     await openKey('redis/0/user');
