@@ -3,15 +3,21 @@
  * version, and uses the features of a later release only after all members support it. CONTRIBUTING.md lists the formats.
  */
 
-/** The newest release that this build supports. A build also supports every earlier release. */
+/** The newest release that this build supports. */
 export const RELEASE = 7;
+
+/**
+ * The oldest release whose rules are in the source, and the oldest that a peer can have. The log of an earlier cluster version is applied by
+ * a frozen state machine (`state/frozen/`), and no client is served until the cluster has reached this version.
+ */
+export const OLDEST_RELEASE = 6;
 
 /**
  * The draft of `RELEASE` that this build implements, or 0 once its formats are final. Drafts are not compatible with each
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 9;
+export const DRAFT: number = 10;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {

@@ -3,7 +3,7 @@ import { withTexts, type BackupReport, type RestoreOrigin } from '../../api/back
 import type { RestoreStatus } from '../../api/restore-status.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { assert } from '../../base/assert.ts';
-import { supports, type Feature } from '../../common/releases.ts';
+import { OLDEST_RELEASE, supports } from '../../common/releases.ts';
 import type { AccessView } from '../access/access.ts';
 import type { Alarms } from '../cluster/alarms.ts';
 import type { ClockReading, Outage, StateMachine } from '../../common/state-machine.ts';
@@ -17,7 +17,6 @@ import type { HistoryLimits } from '../history/history.ts';
 import { lastingPin } from '../past/lasting-pin.ts';
 import { formerLeaseName } from '../past/old-keys.ts';
 import { PastReads } from '../past/past-reads.ts';
-import { noteUpgrade } from '../redis/past-collections.ts';
 import type { WithheldValues } from '../past/withheld-values.ts';
 import type { Eviction } from '../eviction/eviction.ts';
 import { Revisions } from '../past/revisions.ts';
@@ -49,7 +48,7 @@ import { recoverState } from './recovery.ts';
 import type { RedisExecutor } from '../redis/executor.ts';
 import { luaEngine } from '../redis/lua/load.ts';
 import type { PubSubView } from '../redis/pubsub.ts';
-import { DEFAULT_SETTINGS, type ChosenSettings, type SettingValues } from '../../api/settings.ts';
+import type { ChosenSettings, SettingValues } from '../../api/settings.ts';
 import { failed, type OpResult, type Reply } from '../../api/replies.ts';
 import { runBatch, type OperationGate, type OperationTimer } from '../txn/batch.ts';
 import type { SessionVerdict } from '../sessions/sessions.ts';
@@ -67,7 +66,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   #stampMs = 0;
   /** The number of changes that time has caused, and no client. */
   #timedChanges = 0;
-  #release = 1;
+  #release = OLDEST_RELEASE;
 
   /** Called synchronously by `apply` or `load` when `version` has changed. */
   onChange: () => void = () => undefined;
@@ -194,23 +193,8 @@ export class KvStateMachine implements StateMachine<Reply> {
     return new ChangeFeed(this.#parts, prefix, listener);
   }
 
-  upgrade(release: number, stampMs: number): void {
-    const gains = (feature: Feature): boolean =>
-      !supports(this.#release, feature) && supports(release, feature);
-    if (gains('history')) {
-      this.#parts.migration.begin(stampMs);
-      this.#parts.keys.hasNewDeadlines = true;
-      this.#parts.keys.beginHistory();
-    }
-    // From release 3, a history that was never compacted includes the empty store.
-    if (gains('emptyStoreInHistory') && this.#parts.history.compactedTo === 1)
-      this.#parts.history.compactedTo = 0;
-    if (gains('collectionHistory') && this.#parts.redis.pages.lastId > 0)
-      noteUpgrade(this.#parts.history, stampMs);
-    if (gains('boundedReplies')) this.#parts.sessions.beginBound(stampMs);
+  upgrade(release: number, _stampMs?: number): void {
     this.#release = Math.max(this.#release, release);
-    this.#parts.storage.isOn = supports(this.#release, 'valueFiles');
-    this.#parts.storage.retainsHeads = supports(this.#release, 'unreadValues');
   }
 
   /** See `recoverState`. This is not a command: the caller must ensure that other replicas start from a snapshot. */
@@ -220,10 +204,7 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   /** Does the work that would otherwise delay the first script, and all requests behind it. Throws if Lua cannot be loaded. */
   loadLua(): void {
-    // A new cluster is at release 1 until it has applied its first entries, and has no Redis commands before then.
-    const isNew = !supports(this.#release, 'redis');
-    const { redisScriptBytesMax } = isNew ? DEFAULT_SETTINGS : this.settings;
-    luaEngine(() => undefined, redisScriptBytesMax, isNew || supports(this.#release, 'functions'));
+    luaEngine(() => undefined, this.settings.redisScriptBytesMax);
   }
 
   /** See `BulkLoad`. Like `recover`, this is not a command. */
@@ -575,8 +556,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#parts.sessions.load(header.lastSession);
     this.#parts.restore.load();
     loadChanges(this.#parts.changes, header);
-    if (supports(this.#release, 'history')) this.#parts.history.load(header, header.historyFrom);
-    else this.#parts.history.end();
+    this.#parts.history.load(header, header.historyFrom);
     this.#parts.access.load();
     this.#parts.quotas.load();
     this.#parts.settings.load();

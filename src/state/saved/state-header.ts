@@ -2,7 +2,7 @@
 import { crc32 } from 'node:zlib';
 import { bytesOf } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { supports } from '../../common/releases.ts';
+import { OLDEST_RELEASE, supports } from '../../common/releases.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../format/binary.ts';
 import type { ChangeLog } from '../legacy/change-log.ts';
@@ -79,7 +79,7 @@ const emptyHeader: StateHeader = {
   purgeDueMs: 0,
   flushAtMs: 0,
   sums: [0, 0],
-  release: 1,
+  release: OLDEST_RELEASE,
   migration: noMigration,
   historyFrom: 0,
 };
