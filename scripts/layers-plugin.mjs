@@ -130,6 +130,7 @@ export const ORDERS = {
       'saved',
       'backup',
       'machine',
+      'frozen',
       'fatal',
     ],
   ],

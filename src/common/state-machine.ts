@@ -82,6 +82,11 @@ export interface StateMachine<Result = unknown> {
    * use that release's features. It records the change in its storage.
    */
   upgrade?(release: number, stampMs: number): void;
+  /**
+   * True after an upgrade that the machine completes only in its next `load`. The caller must first make the state durable, and apply
+   * nothing in between. Default: false.
+   */
+  readonly needsReload?: boolean;
   /** Summarizes a command by its operation at the index `at`, or returns null if that is not possible. */
   describe?(command: Uint8Array, at?: number): CommandDescription | null;
   /** Starts to fetch the data that a command will need. It is called only while the store's prefetcher is active. */
@@ -97,7 +102,7 @@ export interface StateMachine<Result = unknown> {
   readonly space?: SpaceUser;
   /**
    * Receives how many bytes one entry can add to a checkpoint on the disks of a quorum, or Infinity. As with `space`, only the
-   * `deadlineCommand` can depend on it. Since release 6.
+   * `deadlineCommand` can depend on it.
    */
   limitChanges?(bytesMax: number): void;
   readonly memory?: MemoryRecord;
@@ -111,13 +116,13 @@ export interface StateMachine<Result = unknown> {
   deadlineCommand(nowMs: number): Uint8Array;
   /**
    * Returns the command with which the leader resumes service after an outage, or null if none is needed. `isBehind` is
-   * true if commands from before the outage are not applied yet. Since release 3.
+   * true if commands from before the outage are not applied yet.
    */
   resumeCommand?(outage: Outage, isBehind: boolean): Uint8Array | null;
   /** The wall-clock time at log time 0, or null if it is unknown. Absent if the machine has no wall clock. */
   readonly epochMs?: number | null;
   /** The upper bound of the last reading, from which the next downtime is measured, or Infinity if there is none. */
   readonly epochMsMax?: number;
-  /** Returns the command that moves `epochMs` into the range of a reading. Since release 4. */
+  /** Returns the command that moves `epochMs` into the range of a reading. */
   clockCommand?(reading: ClockReading): Uint8Array;
 }

@@ -6,7 +6,7 @@ import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { prefixEnd, touchedBy } from '../../api/transaction.ts';
 import { userOf } from '../../state/fatal/logged-request.ts';
 import { ANY_KEY, NO_KEY } from '../../state/format/change-event.ts';
-import type { KvStateMachine } from '../../state/machine/machine.ts';
+import type { ReplayedState } from '../../state/frozen/program.ts';
 import { rowOf } from '../../state/redis/table.ts';
 import type { Point } from './selection.ts';
 import { unusualTrims, type Trim } from './trims.ts';
@@ -93,7 +93,7 @@ export class DeletionFinder {
   }
 
   /** Called before each transaction of a client. */
-  begin(machine: KvStateMachine, op: Op, batch: BatchCommand): void {
+  begin(machine: ReplayedState, op: Op, batch: BatchCommand): void {
     this.end(machine);
     const { version } = machine;
     if (this.#isWanted(machine))
@@ -101,7 +101,7 @@ export class DeletionFinder {
   }
 
   /** Called for each change, while the key still has its old record. */
-  changed(machine: KvStateMachine, key: string): void {
+  changed(machine: ReplayedState, key: string): void {
     const open = this.#open;
     if (open === null) {
       if (key !== '' || !this.#isWanted(machine)) return;
@@ -121,7 +121,7 @@ export class DeletionFinder {
   }
 
   /** Called after each command of the log. */
-  end(machine: KvStateMachine): void {
+  end(machine: ReplayedState): void {
     const open = this.#open;
     const { stampMs } = machine;
     this.#open = null;
@@ -163,11 +163,11 @@ export class DeletionFinder {
     return [...trimmed, ...due.map(({ deletion }) => deletion)];
   }
 
-  #isWanted(machine: KvStateMachine): boolean {
+  #isWanted(machine: ReplayedState): boolean {
     return (this.#since.by === 'version' ? machine.version : timeOf(machine)) >= this.#since.value;
   }
 
-  #noteDeleted(machine: KvStateMachine, open: Transaction, deleted: readonly [string, KeyState][]): void {
+  #noteDeleted(machine: ReplayedState, open: Transaction, deleted: readonly [string, KeyState][]): void {
     // A small database is flushed key by key.
     const isRange = open.isRange || (deleted.length > 0 && commandOf(open.op).startsWith('FLUSH'));
     const prefix = isRange ? rangePrefix(open.op) : deleted[0]?.[0];
@@ -191,7 +191,7 @@ export class DeletionFinder {
   }
 
   /** A cache evicts all the time, so only the keys that exceed a new limit count, as deleted by the change of the quota. */
-  #noteEvictions(machine: KvStateMachine, open: Transaction | null): void {
+  #noteEvictions(machine: ReplayedState, open: Transaction | null): void {
     const change = open?.op.op === 'access' ? open.op.change : null;
     if (open !== null && change?.action === 'set-quota' && !this.#shrinking.has(change.prefix)) {
       const { prefix } = change;
@@ -252,9 +252,9 @@ function addKey(deletion: Deletion, key: string, { length }: KeyState): void {
   if (length >= MASS) deletion.elements += length;
 }
 
-const timeOf = ({ stampMs, epochMs }: KvStateMachine): number => stampMs + (epochMs ?? 0);
+const timeOf = ({ stampMs, epochMs }: ReplayedState): number => stampMs + (epochMs ?? 0);
 
-function stateOf(machine: KvStateMachine, key: string): KeyState | null {
+function stateOf(machine: ReplayedState, key: string): KeyState | null {
   const record = machine.get(key, { keysOnly: true });
   if (record === undefined) return null;
   return {
@@ -264,7 +264,7 @@ function stateOf(machine: KvStateMachine, key: string): KeyState | null {
   };
 }
 
-function originOf(machine: KvStateMachine, transaction: Transaction): Origin {
+function originOf(machine: ReplayedState, transaction: Transaction): Origin {
   const { op, version } = transaction;
   const user = userOf(op, transaction.batch, machine.access);
   return { timeMs: timeOf(machine), version, user, command: commandOf(op), script: scriptOf(op) };

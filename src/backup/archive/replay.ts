@@ -11,6 +11,7 @@ import {
   type SkipReport,
 } from '../../common/fatal-request.ts';
 import { temporaryDirectory } from '../../common/own-directories.ts';
+import { OLDEST_RELEASE } from '../../common/releases.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { limits } from '../../common/limits.ts';
 import type { StateMachine } from '../../common/state-machine.ts';
@@ -22,7 +23,7 @@ import { StateBackup } from '../../state/backup/backup.ts';
 import { BackupWriter } from '../../state/backup/writer.ts';
 import { RequestGuard } from '../../state/fatal/request-guard.ts';
 import { Skipper } from '../../state/fatal/skipper.ts';
-import type { KvStateMachine } from '../../state/machine/machine.ts';
+import type { MigratingMachine } from '../../state/frozen/migrating-machine.ts';
 import { damaged } from '../blocks.ts';
 import type { Chunks } from '../storage/storage.ts';
 import type { DeletionFinder } from './deletions.ts';
@@ -45,7 +46,7 @@ export class Replay implements AsyncDisposable {
   readonly #prefix: string;
   readonly #finder: DeletionFinder | undefined;
   readonly #state: TemporaryState;
-  readonly #machine: KvStateMachine;
+  readonly #machine: MigratingMachine;
   readonly #record: CrashRecord;
   readonly #skipper: Skipper;
   readonly #guard: RequestGuard;
@@ -71,7 +72,7 @@ export class Replay implements AsyncDisposable {
       triesAgain: record.isImproved,
       skipper: this.#skipper,
       admit: (op, batch) => {
-        finder?.begin(machine, op, batch);
+        finder?.begin(machine.replayed, op, batch);
         return this.#beginTransaction();
       },
       onSuspect: (request) =>
@@ -79,7 +80,7 @@ export class Replay implements AsyncDisposable {
           `an earlier run died in this entry; if this one dies now, skip ${requestText(request)} with kvraft restore --skip-entry ${request.position}`,
         ),
     });
-    if (finder !== undefined) machine.onKeyChange = (_version, key) => finder.changed(machine, key);
+    if (finder !== undefined) machine.onKeyChange = (_version, key) => finder.changed(machine.replayed, key);
     this.#machine = machine;
   }
 
@@ -120,7 +121,7 @@ export class Replay implements AsyncDisposable {
     const machine = this.#machine;
     const apply: StateMachine['apply'] = (...command) => {
       if (this.#beginTransaction()) this.#guard.apply(...command);
-      this.#finder?.end(machine);
+      this.#finder?.end(machine.replayed);
     };
     await this.#state.install({ ...head.snapshot, index, term }, blocks, apply).catch((error: unknown) => {
       const isDamaged = error instanceof KvraftError && error.code === 'PROTOCOL';
@@ -166,8 +167,7 @@ export class Replay implements AsyncDisposable {
         'NOT_FOUND',
         `${this.name} cannot be restored, because a restore was in progress at that time`,
       );
-    if (this.#held === null) await this.#state.checkpoint();
-    const held = (this.#held ??= this.#state.store.holdState());
+    const held = (this.#held ??= await this.#hold());
     const stampMs = Math.max(held.position.stampMs, this.#timeMs - (this.#machine.epochMs ?? 0));
     const backup = new StateBackup(held, stampMs);
     const { keys: _keys, ...facts } = backup.facts;
@@ -198,6 +198,15 @@ export class Replay implements AsyncDisposable {
   [Symbol.asyncDispose](): Promise<void> {
     this.#record.discard();
     return this.#state[Symbol.asyncDispose]();
+  }
+
+  /** The state is read with today's code, so one of an earlier cluster version is upgraded first. */
+  async #hold(): Promise<HeldState> {
+    const { store } = this.#state;
+    await this.#state.checkpoint();
+    if (!this.#machine.isFrozen) return store.holdState();
+    this.#machine.upgrade(OLDEST_RELEASE, store.position.stampMs);
+    return store.holdAppliedState();
   }
 
   #applyEntry(entry: Entry): void {

@@ -16,7 +16,7 @@ import { LogReplay } from '../../replication/replica/apply/log-replay.ts';
 import { isOutOfSpace } from '../../replication/store/backend.ts';
 import { openLmdbStore } from '../../replication/store/lmdb-backend.ts';
 import type { Position, Store } from '../../replication/store/store.ts';
-import { KvStateMachine } from '../../state/machine/machine.ts';
+import { MigratingMachine } from '../../state/frozen/migrating-machine.ts';
 import { temporaryDirectory } from '../../common/own-directories.ts';
 import type { Chunks } from '../storage/storage.ts';
 
@@ -29,7 +29,7 @@ const HELD_MS_MAX = 24 * 60 * 60 * 1_000;
 export class TemporaryState implements AsyncDisposable {
   readonly directory: string;
   readonly store: Store;
-  readonly machine: KvStateMachine;
+  readonly machine: MigratingMachine;
   readonly #source: string;
   readonly #signal: AbortSignal;
   #log: LogReplay | null = null;
@@ -45,7 +45,7 @@ export class TemporaryState implements AsyncDisposable {
       prng: randomPrng(),
       snapshotIdleMsMax: HELD_MS_MAX,
     });
-    this.machine = new KvStateMachine(this.store, { valueBytesMax: limits.valueBytesCeiling });
+    this.machine = new MigratingMachine(this.store, { valueBytesMax: limits.valueBytesCeiling });
     this.store.beforeFreeze = (bytesMax) => this.machine.save(bytesMax);
     this.store.onFatal = (error) => (this.#failure = error);
   }
@@ -57,7 +57,7 @@ export class TemporaryState implements AsyncDisposable {
 
   /** Whether to await `checkpoint` before the next entry. */
   get needsCheckpoint(): boolean {
-    return this.store.dirtyBytes > DIRTY_BYTES_MAX;
+    return this.store.dirtyBytes > DIRTY_BYTES_MAX || this.machine.needsReload;
   }
 
   /** Can be called again if it fails. `apply` runs each command of the entries that follow. */
@@ -101,6 +101,7 @@ export class TemporaryState implements AsyncDisposable {
       return false;
     };
     await poll(isDurable, { delayMs: DISK_POLL_MS });
+    if (this.machine.needsReload) this.machine.load();
   }
 
   /** Checkpoints if that is needed, and tolerates a full disk. Returns why no entry can be applied for now, or null. */

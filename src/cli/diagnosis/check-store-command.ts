@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Option, type Command } from 'commander';
 import { packageRoot } from '../../common/package-root.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
-import { checkState } from '../../state/saved/check-state.ts';
+import { checkAnyState } from '../../state/frozen/program.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
 import { openReadOnly } from '../../replication/store/lmdb-read-only.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
@@ -66,7 +66,7 @@ export function registerCheckStore(program: Command): void {
       if (options.unguarded !== true) return checkGuarded(directory, options);
       const state = openReadOnly(path);
       try {
-        const check = checkState(state.storage);
+        const check = checkAnyState(state.storage);
         const { index, term } = state.position;
         if (options.json) console.log(JSON.stringify({ index, term, ...check }));
         else

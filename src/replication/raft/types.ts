@@ -118,9 +118,9 @@ export interface AppendEntriesResponse extends Envelope {
   /** On rejection, the last index whose term could match the leader's, and that term. (0, 0) on success. */
   readonly hintIndex: number;
   readonly hintTerm: number;
-  /** How long the disk sync delayed this response, in milliseconds. For diagnostics only. Since release 2. */
+  /** How long the disk sync delayed this response, in milliseconds. For diagnostics only. */
   readonly syncMs?: number;
-  /** The sender has active watches or slow entries, so the leader sends it each new commit index at once. Since release 2. */
+  /** The sender has active watches or slow entries, so the leader sends it each new commit index at once. */
   readonly isWatched?: boolean;
 }
 
@@ -130,9 +130,9 @@ export interface Heartbeat extends Envelope {
   readonly leaderCommit: number;
   /** The latest round of leadership confirmation for reads (thesis §6.4), or 0 before the first. */
   readonly readRound: number;
-  /** The leader has heard from the follower recently and needs no response. Since release 2. */
+  /** The leader has heard from the follower recently and needs no response. */
   readonly isSilent?: boolean;
-  /** The response grants a read lease (`read-lease.ts`). Such a heartbeat is never silent. Since release 5. */
+  /** The response grants a read lease (`read-lease.ts`). Such a heartbeat is never silent. */
   readonly isLease?: true;
 }
 

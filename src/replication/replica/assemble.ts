@@ -3,7 +3,6 @@
  * so a change of their order changes what every seed of the simulator does.
  */
 import { assert } from '../../base/assert.ts';
-import { supports } from '../../common/releases.ts';
 import type { StateMachine } from '../../common/state-machine.ts';
 import { EntryApplier } from './apply/entry-applier.ts';
 import { isBehind, mustWaitForStore, Unapplied } from './apply/unapplied.ts';
@@ -43,7 +42,6 @@ export interface ReplicaParts<Result> extends EngineParts {
 interface LoopHooks extends LoopControl {
   /** Ends all replication. */
   readonly exclude: () => void;
-  readonly onClockCheck: () => void;
 }
 
 export type Components<Result, Engine extends ReplicaEngine> = Readonly<
@@ -60,7 +58,6 @@ export function assemble<Result, Engine extends ReplicaEngine>(
     loop.ticks.wake();
     loop.schedule();
   };
-  const releaseNow = (): number => release.current;
   const waitsForStore = (): boolean => mustWaitForStore(parts, reserve.backlogBytesMax);
   /** Only the leader of a bootstrapped cluster accepts proposals, and only while its store and the disks keep up. */
   const mayPropose = (): boolean => {
@@ -84,7 +81,7 @@ export function assemble<Result, Engine extends ReplicaEngine>(
     ...parts,
     logTime,
     intervalMs: options.electionTimeoutMs,
-    slowestIndex: () => (supports(releaseNow(), 'slowestFollower') ? slowest.announce() : null),
+    slowestIndex: () => slowest.announce(),
   });
   const traces = new Traces(parts);
   const stalls = new Stalls(parts);
@@ -93,13 +90,13 @@ export function assemble<Result, Engine extends ReplicaEngine>(
   const voters = (): Engine['voters'] => engine.voters;
   const sliced = new SlicedCommands(store);
   const requests: Requests<Result> = new Requests(parts, {
-    ...{ sliced, stalls, logTime, traces, mayPropose, schedule, release: releaseNow },
+    ...{ sliced, stalls, logTime, traces, mayPropose, schedule },
     voters,
+    isMigrated: () => release.isMigrated,
     foundingIndex: () => release.foundingIndex,
     sizeRefusal: (bytes) => reserve.sizeRefusal(bytes),
     unwritableVoters: () => fitness.unwritableVoters(voters),
     uncommittedBytesMax: () => reserve.backlogBytesMax,
-    onCheckWithoutCommand: loop.onClockCheck,
   });
   const applier = new EntryApplier({
     machine,
@@ -138,16 +135,16 @@ export function assemble<Result, Engine extends ReplicaEngine>(
   });
   const compaction = new LogCompaction({ ...parts, snapshots, slowest, reserve: () => reserve });
   const diskStalledMs = (): number => longWork.diskStalledMs;
-  const fitness = new Fitness(parts, { release, damage, diskStalledMs, waitsForStore });
+  const fitness = new Fitness(parts, { damage, diskStalledMs, waitsForStore });
   const health = new Health(parts, fitness);
   const engine = engineOf({ requests, logTime, release, damage, schedule, fitness, waitsForStore });
   const longWork: LongWork = new LongWork(parts, {
-    ...{ engine, stalls, schedule, release: releaseNow, onProgress: loop.onProgress },
+    ...{ engine, stalls, schedule, onProgress: loop.onProgress },
     logTimeMs: () => logTime.nowMs(),
     onEnd: () => requests.reportStall(),
   });
   const followers = new LaggingFollowers({ ...parts, snapshots, compaction });
-  const reserve: SpaceReserve = new SpaceReserve(parts, { engine, followers, release: releaseNow });
+  const reserve: SpaceReserve = new SpaceReserve(parts, { engine, followers });
   const memoryReports = new MemoryReports(parts, requests);
 
   // The callbacks of the log and the store.

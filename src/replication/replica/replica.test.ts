@@ -3,11 +3,9 @@ import { test } from 'node:test';
 import { limits } from '../../common/limits.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { RELEASE } from '../../common/releases.ts';
-import { MessageEncoder } from '../net/peer-codec.ts';
 import type { TransportHandler } from '../net/transport.ts';
 import { lonelyServer } from '#test/support/replication/replica/lonely-server.js';
 import { ClusterRelease } from './members/cluster-release.ts';
-import { inRelease1 } from './replica.ts';
 
 test('a message that was waiting for a disk write is dropped if its term has ended', () => {
   const { start, run, sent } = lonelyServer();
@@ -39,15 +37,6 @@ test('a server that has lost acknowledged entries logs an error once', () => {
   run();
   assert.equal(errors.length, 1);
   assert.match(errors[0] ?? '', /to be rebuilt from the others: it has acknowledged entries up to 5/);
-});
-
-test('heartbeats at cluster version 1 omit the fields that release 1 does not know', () => {
-  const heartbeat = { type: 'Heartbeat', from: 1, to: 0, term: 1, readRound: 0, leaderCommit: 5 } as const;
-  const encode = (message: typeof heartbeat): string =>
-    Buffer.concat(new MessageEncoder().encode(inRelease1(message))).toString('hex');
-  const silent = { ...heartbeat, isSilent: true };
-  assert.equal(encode(silent), encode(heartbeat));
-  assert.notDeepEqual(new MessageEncoder().encode(silent), new MessageEncoder().encode(heartbeat));
 });
 
 test('a command that no server could apply is refused before it reaches the log', () => {

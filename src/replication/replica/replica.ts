@@ -1,6 +1,5 @@
 import { assert } from '../../base/assert.ts';
 import type { KvraftError } from '../../common/errors.ts';
-import { supports } from '../../common/releases.ts';
 import type { Ready } from '../raft/ready.ts';
 import { NO_MEMBER, serverOf, type Entry } from '../raft/types.ts';
 import type { EntryApplier } from './apply/entry-applier.ts';
@@ -60,8 +59,6 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   onLeaderChange: (leaderServer: number | null) => void = () => undefined;
   /** Called in each turn that applied entries, if set. */
   onExecuted: (() => void) | null = null;
-  /** Called about once per election timeout on a leader whose cluster version has no clock command. */
-  onClockCheck: () => void = () => undefined;
   /** Called repeatedly while an entry or a read stalls this server or a peer, as long as it makes progress. */
   onProgress: () => void = () => undefined;
   /** The clusters that this one has replaced through a recovery. */
@@ -100,7 +97,6 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       contain: (error: unknown) => this.#contain(error),
       exclude: () => this.#exclude(),
       onProgress: () => this.onProgress(),
-      onClockCheck: () => this.onClockCheck(),
     };
     const components = assemble(parts, hooks, engineOf);
     this.#components = components;
@@ -155,10 +151,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
 
   #servingTurn(): void {
     const node = this.#node;
-    const { compaction, requests, reserve, logTime, holds } = this.#components;
+    const { compaction, release, requests, reserve, logTime, holds } = this.#components;
     compaction.evict();
     this.#watchLeadership();
     this.engine.beginTurn();
+    if (!release.isMigrated) release.migrate(node);
     requests.send(reserve.refusal);
     while (node.hasReady()) {
       this.#process(node.ready());
@@ -210,12 +207,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   }
 
   #process(ready: Ready<CoreMessage>): void {
-    const { release, unapplied, requests, snapshots } = this.#components;
+    const { unapplied, requests, snapshots } = this.#components;
     // Read the clock once for the whole Ready: reading it for each step would cost as much as the steps themselves.
     const nowMs = this.#parts.clock.monotonicMs();
     this.traces.times.began(ready, nowMs);
-    const { messages } = ready;
-    this.#send(supports(release.current, 'silentHeartbeats') ? messages : messages.map(inRelease1));
+    this.#send(ready.messages);
     if (ready.snapshot !== null) this.#install(ready);
     this.#persist(ready, nowMs);
     if (this.damage.isQuarantined) return;
@@ -275,11 +271,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       // Acknowledge nothing from a term that has ended, because its entries may have been replaced since.
       if (this.#node.term === term) {
         this.traces.times.wrote(entries.at(-1)?.index ?? 0, nowMs, syncMs);
-        this.#send(
-          supports(this.#components.release.current, 'syncInfo')
-            ? messages.map((message) => this.#withSyncInfo(message, syncMs))
-            : messages,
-        );
+        this.#send(messages.map((message) => this.#withSyncInfo(message, syncMs)));
       }
       // The leader's own write rarely completes a quorum, and otherwise leaves nothing to do.
       if (!this.isLeader || this.#hasWork()) this.#schedule();
@@ -368,7 +360,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     if (this.isLeader) this.#schedule();
     space.tick();
     reserve.tick(nowMs);
-    wal.allowGaps(supports(release.current, 'logGaps') && !compaction.hasLaggingReader);
+    wal.allowGaps(release.isMigrated && !compaction.hasLaggingReader);
     timeBroadcaster.tick(nowMs);
     longWork.tick(nowMs, isFull(this.#parts) || reserve.holdsProposals);
     requests.tick(nowMs, this.leaderContact.allowanceMs);
@@ -485,6 +477,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   }
 
   holdState(stale: boolean, deadlineMs: number, done: (outcome: HoldOutcome) => void): void {
+    // A stale hold passes no read barrier, which would wait for the end of a migration.
+    stale &&= this.#components.release.isMigrated;
     const error = this.damage.refusal;
     if (error === null) this.#components.holds.open(stale, deadlineMs, done);
     else this.#parts.clock.defer(() => done({ ok: false, error }));
@@ -543,7 +537,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const engine = this.engine.status();
     return {
       ...engine,
-      waiting: this.damage.waiting || engine.waiting,
+      waiting: this.damage.waiting || engine.waiting || release.migration,
       serverId: serverOf(identity.member),
       member: identity.member,
       // A server that starts in quarantine may never apply the bootstrap record.
@@ -584,13 +578,3 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     return isAsked;
   }
 }
-
-/**
- * Removes `isSilent` from a heartbeat. Release 1 servers answer every heartbeat, and close the connection on
- * an unknown message kind.
- */
-export const inRelease1 = (message: CoreMessage): CoreMessage => {
-  if (message.type !== 'Heartbeat' || message.isSilent === undefined) return message;
-  const { isSilent: _isSilent, ...heartbeat } = message;
-  return heartbeat;
-};

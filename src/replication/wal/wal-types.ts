@@ -69,7 +69,7 @@ export interface Wal {
    * next one.
    */
   append(batch: WalBatch, done: () => void): void;
-  /** While this is on, writes can overlap. That leaves gaps between records, which take space and which earlier releases cannot read. */
+  /** While this is on, writes can overlap. That leaves gaps between records, which take space. */
   allowGaps(isOn: boolean): void;
   /** Removes the segments that hold no entry above `index`. `term` is the term of the entry at `index`. */
   compact(index: number, term: number): void;

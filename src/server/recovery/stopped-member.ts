@@ -7,6 +7,7 @@ import { decodeCommand } from '../../state/commands.ts';
 import { versionAfter } from '../../api/version-margin.ts';
 import type { CrashRecord } from '../../common/crash-record.ts';
 import { FatalRequestError } from '../../common/fatal-request.ts';
+import { OLDEST_RELEASE } from '../../common/releases.ts';
 import type { StateMachine } from '../../common/state-machine.ts';
 import { NO_CONF } from '../../replication/raft/config.ts';
 import type { EngineName } from '../../replication/replica/members/identity.ts';
@@ -142,7 +143,9 @@ export async function recoverStopped(
 export function applyWholeLog(server: StoppedServer): Promise<void> {
   const { index, term } = lastPosition(server);
   const replaying = { machine: server.machine, skipsFrom: Infinity };
-  return prepareState(server, { index: index + 1, term }, replaying, () => undefined);
+  // The caller reads the state with today's code.
+  const upgrade = (stampMs: number): void => server.machine.upgrade(OLDEST_RELEASE, stampMs);
+  return prepareState(server, { index: index + 1, term }, replaying, upgrade);
 }
 
 /** Like `recoverStopped`, with the crash record of the server's data directory. */

@@ -8,7 +8,8 @@ import { randomPrng } from '../../base/random-prng.ts';
 import type { ReplicaSetup } from '../../replication/replica/open/open-data-directory.ts';
 import { openLmdbStore } from '../../replication/store/lmdb-backend.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
-import { KvStateMachine } from '../../state/machine/machine.ts';
+import { MigratingMachine } from '../../state/frozen/migrating-machine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { defaultKvOptions } from '../../state/options.ts';
 import { serverDirectory, type ClusterConfig } from '../config/config.ts';
 import { scaled } from '../host/memory-budget.ts';
@@ -58,7 +59,7 @@ export const dataSetup = ({
     }),
   // Never pass a configured limit that affects results: servers with different limits would diverge.
   makeMachine: (storage) =>
-    new KvStateMachine(
+    new MigratingMachine(
       storage,
       {
         valueBytesMax: limits.valueBytesCeiling,

@@ -3,6 +3,7 @@ import type { FailureLog } from '../../common/failure-log.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import { COMMIT_STALLED } from '../../replication/replica/fitness/health.ts';
 import { AWAITING_RESTORE } from '../../state/access/access.ts';
+import { migrating } from '../../state/frozen/refusal.ts';
 import type { ClusterConfig } from '../config/config.ts';
 import {
   administratorsIn,
@@ -35,7 +36,14 @@ export class Opening {
     this.#parts = parts;
   }
 
+  /** The users are unknown during a migration, so no client is admitted. */
   get whyClosed(): string {
+    return this.#parts.machine.isFrozen ? migrating().message : this.awaitedUsers;
+  }
+
+  /** Why the server is waiting for its users, or empty. */
+  get awaitedUsers(): string {
+    if (this.#parts.machine.isFrozen) return '';
     const { isOn } = this.#parts.machine.access;
     const { config, users } = this.#setup;
     if (config.initialUsersFile !== null && !isOn)

@@ -11,6 +11,7 @@ import type { Stalls } from '../../replication/replica/stalls/stalls.ts';
 import type { LeaderView } from '../../replication/replica/time/leader-contact.ts';
 import type { Traces } from '../../replication/replica/traces/traces.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
+import { migrating } from '../../state/frozen/refusal.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import type { PlannedRead, StatePrefetch } from '../../state/machine/prefetch.ts';
 import { Authorizer } from './access/authorizer.ts';
@@ -177,7 +178,7 @@ export class Service {
       clock,
       logTimeMs,
       check: (principal, request) => this.check(principal, request),
-      refusal: () => replica.damage?.refusal ?? this.#incompleteRestore(),
+      refusal: () => replica.damage?.refusal ?? this.#whyUnreadable(),
     });
     this.backups = new BackupSource({
       machine,
@@ -234,7 +235,7 @@ export class Service {
     if (planned !== undefined && prefetch?.isActive === true && principal.isAuthenticated)
       return this.#readAfter(prefetch, planned(), principal, deadlineMs, done, isStale);
     if (isStale) {
-      const error = this.#replica.damage?.refusal ?? this.#incompleteRestore();
+      const error = this.#replica.damage?.refusal ?? this.#whyUnreadable();
       return done(
         error === null ? new ReadView(this.#source, principal, this.logTimeMs) : { ok: false, error },
       );
@@ -282,7 +283,7 @@ export class Service {
           if (hasMoreTime) this.readBarrier(deadlineMs, done, sender);
           else done(outcome);
         };
-    this.#replica.readBarrier(deadlineMs + allowanceMs, ended, this.#incompleteRestore, sender);
+    this.#replica.readBarrier(deadlineMs + allowanceMs, ended, this.#whyUnreadable, sender);
   }
 
   /** Calls back with the current status of restores, for an administrator. Unlike a read, this also works during a restore. */
@@ -374,6 +375,8 @@ export class Service {
     isLeader: this.#replica.isLeader,
   });
 
-  readonly #incompleteRestore = (): KvraftError | null =>
-    this.#machine.isHalfRestored ? halfRestored() : null;
+  readonly #whyUnreadable = (): KvraftError | null => {
+    if (this.#machine.isFrozen) return migrating();
+    return this.#machine.isHalfRestored ? halfRestored() : null;
+  };
 }

@@ -59,7 +59,7 @@ export interface ServerParts {
     readonly openPorts: readonly OpenPort[];
   };
   readonly opening: {
-    readonly whyClosed: string;
+    readonly awaitedUsers: string;
     readonly awaitsRestore: boolean;
     readonly keepsAuthentication: boolean;
     readonly isSecureCluster: boolean;

@@ -122,11 +122,8 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly revisions: Revisions;
   readonly withheld: WithheldValues;
   readonly eviction: Pick<Eviction, 'lastForDisk'>;
-  /** The disk space of the history and the value files. */
-  readonly space: FileSpace;
   readonly memory: Omit<MemberMemory, 'load' | 'set'>;
-  /** Null if the storage never waits for a disk. */
-  readonly prefetch: StatePrefetch | null;
+  readonly #prefetch: StatePrefetch | null;
 
   /** The state is empty until `load`. */
   constructor(storage: StateStorage, options: Partial<KvOptions> = {}, limits: HistoryLimits = ENDLESS) {
@@ -147,9 +144,8 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.withheld = parts.withheld;
     this.eviction = parts.eviction;
     this.listings = new Listings(parts.storage, parts.leases, parts.sessions);
-    this.space = parts.space;
     this.memory = parts.settings.memberMemory;
-    this.prefetch = storage.prefetcher === undefined ? null : new StatePrefetch(storage.prefetcher, parts);
+    this.#prefetch = storage.prefetcher === undefined ? null : new StatePrefetch(storage.prefetcher, parts);
     this.pubsub = parts.redis.pubsub;
   }
 
@@ -171,6 +167,21 @@ export class KvStateMachine implements StateMachine<Reply> {
     if (this.version !== version) this.onChange();
     this.#parts.redis.observer?.applied();
     return reply;
+  }
+
+  /** True while another machine is in charge of the state, and this one must not be read. See `MigratingMachine`. */
+  get isFrozen(): boolean {
+    return false;
+  }
+
+  /** The disk space of the history and the value files. */
+  get space(): FileSpace {
+    return this.#parts.space;
+  }
+
+  /** Null if the storage never waits for a disk. */
+  get prefetch(): StatePrefetch | null {
+    return this.#prefetch;
   }
 
   /** The version of the last change of a key, plus the number of changes of function libraries. */

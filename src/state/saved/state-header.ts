@@ -123,6 +123,9 @@ function moreFields({ release, migration, purgeCursor, historyFrom }: StateHeade
   return fields;
 }
 
+export const hasHeader = (storage: Pick<StateStorage, 'get'>): boolean =>
+  storage.get(HEADER_KEY) !== undefined;
+
 /** Returns the saved header, or that of an empty state if the storage was never saved. Throws `STORE_DAMAGED`. */
 export function loadHeader(storage: Pick<StateStorage, 'get'>): StateHeader {
   const stored = storage.get(HEADER_KEY);

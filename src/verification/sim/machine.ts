@@ -1,6 +1,6 @@
 import { AssertionError } from '../../base/assert.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
-import { RELEASE } from '../../common/releases.ts';
+import { OLDEST_RELEASE, RELEASE } from '../../common/releases.ts';
 import type { HistoryLimits } from '../../state/history/history.ts';
 import type { KvOptions } from '../../state/options.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -122,7 +122,7 @@ export abstract class SimMachine<Open extends OpenParts> {
     const { serverId, machine = serverId, prng, world } = options;
     this.id = machine;
     this.#machine = options;
-    this.#oldestRelease = world.mixesReleases === true ? 1 : RELEASE;
+    this.#oldestRelease = world.mixesReleases === true ? OLDEST_RELEASE : RELEASE;
     const drift = (prng.float() * 2 - 1) * world.clockDrift;
     this.skew = { rate: 1 + drift, wallOffsetMs: prng.below(1_000_000) };
     this.disk = new SimDisk({

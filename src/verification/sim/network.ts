@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import type { Prng } from '../../base/prng.ts';
-import { RELEASE_1, supports } from '../../common/releases.ts';
+import { OLDEST_RELEASE, RELEASE_1, supports } from '../../common/releases.ts';
 import { generationOf, serverOf, type MemberId } from '../../replication/raft/types.ts';
 import {
   channelOf,
@@ -409,7 +409,7 @@ export class SimTransport implements Transport {
         clusterId: '',
         member: this.serverId,
         incarnation: '',
-        release: 1,
+        release: OLDEST_RELEASE,
         needs: RELEASE_1,
       }
     );

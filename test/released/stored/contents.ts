@@ -1,8 +1,14 @@
+import assert from 'node:assert/strict';
 import { promisify } from 'node:util';
 import { silentLogger } from '#dist/base/logger.js';
 import { limits } from '#dist/common/limits.js';
 import { nodeClock } from '#dist/base/node-clock.js';
-import { KvStateMachine } from '#dist/state/machine/machine.js';
+import { OLDEST_RELEASE } from '#dist/common/releases.js';
+import { MigratingMachine } from '#dist/state/frozen/migrating-machine.js';
+import { checkAnyState } from '#dist/state/frozen/program.js';
+import { checkValueFiles } from '#dist/state/saved/check-state.js';
+import { loadSessions } from '#dist/state/sessions/session-storage.js';
+import { loadHeader } from '#dist/state/saved/state-header.js';
 import { ReplicatedMachine } from '#dist/server/library/replicated-machine.js';
 import { ViewMachine } from '#dist/replication/primary-backup/view-machine.js';
 import { decodeConfEntry } from '#dist/replication/raft/confchange/encoding.js';
@@ -16,7 +22,7 @@ import type { StateMachine } from '#dist/common/state-machine.js';
 import { SlicedCommands } from '#dist/replication/replica/log/sliced-commands.js';
 import { randomPrng } from '#dist/base/random-prng.js';
 import { openLmdbStore } from '#dist/replication/store/lmdb-backend.js';
-import { namespaces, type StateStorage } from '#dist/replication/store/store.js';
+import { namespaces, type StateStorage, type Store } from '#dist/replication/store/store.js';
 import { VfsFiles } from '#dist/replication/store/vfs-files.js';
 import { nodeVfs } from '#dist/replication/wal/node-vfs.js';
 import { describeKeys, keyState, type KeyState } from './keys.ts';
@@ -74,13 +80,13 @@ export async function readFolder(folder: DataFolder): Promise<FolderContents> {
     const entries = [...wal.entries.read(baseIndex + 1, initial.baseIndex + 1), ...initial.entries];
     const membership = new Membership(store);
     const sliced = new SlicedCommands(store);
-    for (const entry of entries.slice(appliedIndex - baseIndex)) execute(entry, machine, membership, sliced);
-    machine.save(Infinity);
-    // The history is written in the background, and the state check reads it from disk.
-    const { files } = store;
-    if (files instanceof VfsFiles) await promisify(files.settle.bind(files))();
+    for (const entry of entries.slice(appliedIndex - baseIndex)) {
+      execute(entry, machine, membership, sliced);
+      if (machine.needsReload === true) await reload(machine, store);
+    }
     const timeMs = entries.at(-1)?.stampMs ?? appliedStampMs;
-    const keys = machine instanceof KvStateMachine ? keyState(machine, store, timeMs) : null;
+    await save(machine, store);
+    const keys = machine instanceof MigratingMachine ? await migratedKeys(machine, store, timeMs) : null;
     return {
       own: {
         member: identity.member,
@@ -106,13 +112,39 @@ export async function readFolder(folder: DataFolder): Promise<FolderContents> {
   }
 }
 
+async function save(machine: StateMachine, { files }: Store): Promise<void> {
+  machine.save(Infinity);
+  // The history is written in the background, and the state check reads it from disk.
+  if (files instanceof VfsFiles) await promisify(files.settle.bind(files))();
+}
+
+async function reload(machine: StateMachine, store: Store): Promise<void> {
+  await save(machine, store);
+  machine.load();
+}
+
+/** Today's code reads the state after the migration, which changes only its hash and the accounting of its sessions. */
+async function migratedKeys(machine: MigratingMachine, store: Store, timeMs: number): Promise<KeyState> {
+  const { release } = loadHeader(store);
+  const { stateHash, savedStateHash } = checkAnyState(store);
+  assert.equal(stateHash, savedStateHash);
+  const storedSessions = loadSessions(checkValueFiles(store));
+  // The checks open the history and the value files again, which closes them for the machine.
+  machine.load();
+  if (machine.isFrozen) {
+    machine.upgrade(OLDEST_RELEASE, timeMs);
+    await reload(machine, store);
+  }
+  return { ...keyState(machine, store, timeMs, release), stateHash, storedSessions };
+}
+
 /** The key under which monitors store the views. */
 const VIEWS_KEY = `${namespaces.machine}views`;
 
 function machineOf({ kind }: DataFolder, storage: StateStorage, ledger: Ledger): StateMachine {
   switch (kind) {
     case 'server':
-      return new KvStateMachine(storage, { valueBytesMax: limits.valueBytesCeiling });
+      return new MigratingMachine(storage, { valueBytesMax: limits.valueBytesCeiling });
     case 'monitor':
       return new ViewMachine(storage, VIEWS_KEY);
     case 'library':

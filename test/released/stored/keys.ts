@@ -1,5 +1,4 @@
 import { DEFAULT_SETTINGS, type StateSettingName } from '#dist/api/settings.js';
-import { supports } from '#dist/common/releases.js';
 import { parseSortableNumber } from '#dist/state/format/binary.js';
 import { checkState, checkValueFiles } from '#dist/state/saved/check-state.js';
 import type { ChangeEvent } from '#dist/state/format/change-event.js';
@@ -25,6 +24,8 @@ export interface KeyState {
   readonly records: readonly StoredRecord[];
   readonly leases: readonly (Lease & { readonly id: number })[];
   readonly sessions: readonly SavedSession[];
+  /** The sessions before a migration. */
+  readonly storedSessions?: readonly SavedSession[];
   readonly changes: readonly ChangeEvent[];
   /** The time of a scheduled flush of all keys, or 0 if there is none. */
   readonly flushAtMs: number;
@@ -43,15 +44,20 @@ interface StoredRecord extends RecordView {
   readonly isGone: boolean;
 }
 
-/** Reads a saved state, and throws if it is inconsistent. The machine cannot be used afterwards. */
-export function keyState(machine: KvStateMachine, below: StateStorage, timeMs: number): KeyState {
+/** Reads a saved state, and throws if it is inconsistent. The records of a `release` from 4 on describe more. The machine cannot be used afterwards. */
+export function keyState(
+  machine: KvStateMachine,
+  below: StateStorage,
+  timeMs: number,
+  release: number,
+): KeyState {
   const { version, changesCompactedThrough, flushAtMs, lastSession, lastLease } = loadHeader(below);
-  const oldest = supports(machine.release, 'historyShares') ? machine.oldestVersion : 0;
+  const oldest = release >= 4 ? machine.oldestVersion : 0;
   const changes = machine.past.changes(Math.max(changesCompactedThrough + 1, oldest), Infinity);
   if (changes === 'compacted') throw new Error('the history lacks changes that the header lists as retained');
   const keys = entriesOf(below, namespaces.record).map(([key]) => key);
   const gone = new Set(keys.filter((key) => machine.get(key) === undefined));
-  const metadata = supports(machine.release, 'clusterClock') ? describeMetadata(machine, timeMs) : null;
+  const metadata = release >= 4 ? describeMetadata(machine, timeMs) : null;
   // The checks open the history and the value files again, which closes them for the machine.
   const { stateHash, savedStateHash } = checkState(below);
   if (stateHash !== savedStateHash)
@@ -146,7 +152,7 @@ export const describeKeys = (state: KeyState): object => ({
     clientName,
   })),
   sessions: listed(
-    state.sessions,
+    state.storedSessions ?? state.sessions,
     ({ id, lastActivityMs, lowest, acknowledgedMs, evictedThrough, replies }) => ({
       id,
       lastActivityMs,

@@ -25,6 +25,8 @@ interface Running {
 
 /** Runs servers and monitors in this process, on real ports and existing data directories. */
 export class ServedFolders implements AsyncDisposable {
+  /** Can run other processes on the directories first. */
+  static beforeStart: ((configFile: string, ids: readonly number[]) => Promise<void>) | undefined;
   readonly #config: ClusterConfig;
   readonly #ids: readonly number[];
   readonly #running = new Map<string, Running>();
@@ -57,6 +59,7 @@ export class ServedFolders implements AsyncDisposable {
     };
     const cluster = new ServedFolders(parseConfig(JSON.stringify(config), `${root}/config.json`), ids);
     writeFileSync(cluster.configFile, JSON.stringify(config));
+    await ServedFolders.beforeStart?.(cluster.configFile, ids);
     await Promise.all([
       ...monitors.map(({ Id }) => cluster.#startViewServer(Id)),
       ...ids.map((id) => cluster.#startServer(id)),

@@ -11,6 +11,7 @@ import type { SpaceReserve } from '../space/space-reserve.ts';
 interface UnappliedParts {
   readonly node: Pick<CoreNode, 'applied' | 'entriesWithin'>;
   readonly store: Store;
+  readonly machine: Pick<StateMachine, 'needsReload'>;
   readonly options: ReplicaOptions;
 }
 
@@ -74,8 +75,9 @@ export class Unapplied {
   }
 
   #mustPause(loop: ApplyLoop, reserve: Pick<SpaceReserve, 'mustWait'>): boolean {
-    const { store, options } = this.#parts;
-    return store.dirtyBytes > options.dirtyBytesMax || loop.mustYield || reserve.mustWait;
+    const { store, machine, options } = this.#parts;
+    const needsCheckpoint = store.dirtyBytes > options.dirtyBytesMax || machine.needsReload === true;
+    return needsCheckpoint || loop.mustYield || reserve.mustWait;
   }
 }
 

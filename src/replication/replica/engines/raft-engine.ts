@@ -9,6 +9,7 @@ import { encodeRecord, type BindRecord, type FoundRecord, type MembersRecord } f
 import type { AddressBook } from '../members/address-book.ts';
 import { AddressRecorder } from '../members/address-recorder.ts';
 import { beginChange, type ChangeAnswer, type MemberChange } from '../members/changes.ts';
+import { isBlankLog } from '../members/cluster-release.ts';
 import { Founding } from '../members/founding.ts';
 import { handOver } from '../members/hand-over.ts';
 import { Joining } from '../members/joining.ts';
@@ -164,7 +165,7 @@ export class RaftEngine implements ReplicaEngine {
       return;
     for (const record of this.#founding.records(node.term, this.#parts.prng)) {
       // The version comes first, so that no leader inherits a cluster without it.
-      if (record.record === 'found') this.#loop.release.found(this.members);
+      if (record.record === 'found' && isBlankLog(node)) this.#loop.release.found(this.members);
       this.#append(record);
     }
   }
@@ -205,11 +206,11 @@ export class RaftEngine implements ReplicaEngine {
 
   /** On the leader: starts a change, or reports its progress. `deadlineMs` is on the monotonic clock. */
   changeMembers(change: MemberChange, deadlineMs: number, done: (answer: ChangeAnswer) => void): void {
-    const { requests, release, logTime, schedule } = this.#loop;
+    const { requests, logTime, schedule } = this.#loop;
     const { node, addressBook, membership } = this.#parts;
     requests.readBarrier(deadlineMs, ({ ok }) => {
       if (!ok) return done({ state: 'not-yet', reason: 'a majority of the servers is not responding' });
-      const state = { known: membership.known, release: release.current, logTimeMs: logTime.nowMs() };
+      const state = { known: membership.known, logTimeMs: logTime.nowMs() };
       const prefer = (spare: MemberId): void => this.#votes.prefer(spare);
       done(beginChange(change, { node, addressBook, prefer, recorder: this.#recorder, ...state }));
       schedule();

@@ -5,7 +5,6 @@ import { DEFECTS, type Defect, type FitnessReport, type Transport } from '../../
 import type { CoreNode } from '../../raft/core-node.ts';
 import { serverOf, type MemberId } from '../../raft/types.ts';
 import type { Wal } from '../../wal/wal-types.ts';
-import type { ClusterRelease } from '../members/cluster-release.ts';
 import type { DiskSpace } from '../space/disk-space.ts';
 import type { Damage } from '../integrity/damage.ts';
 import type { ReplicaOptions } from '../options.ts';
@@ -46,7 +45,6 @@ interface FitnessParts {
 }
 
 interface FitnessHooks {
-  readonly release: Pick<ClusterRelease, 'sharesWith'>;
   readonly damage: Pick<Damage, 'error' | 'isQuarantined'>;
   /** See `mustWaitForStore`. */
   readonly waitsForStore: () => boolean;
@@ -106,13 +104,13 @@ export class Fitness {
     const { node, transport, options } = this.#parts;
     this.#askAtMs = nowMs + options.electionTimeoutMs / 4;
     for (const member of engine.members)
-      if (member !== node.id && this.#reports(member)) transport.send(member, { type: 'FitnessRequest' });
+      if (member !== node.id) transport.send(member, { type: 'FitnessRequest' });
   }
 
   /** Notifies the leader that this server's forwards, up to the number `proposal`, have had no result. */
   reportOverdue(nowMs: number, proposal: number): void {
     const { node, transport, options } = this.#parts;
-    if (nowMs < this.#noticeAtMs || !this.#reports(node.leaderId)) return;
+    if (nowMs < this.#noticeAtMs) return;
     this.#noticeAtMs = nowMs + options.electionTimeoutMs / 2;
     transport.send(node.leaderId, { type: 'ForwardOverdue', proposal });
   }
@@ -144,8 +142,6 @@ export class Fitness {
   /** Whether a member would clearly do better than this server does with its impairment. */
   isBetter(member: MemberId, impairment: Impairment): boolean {
     const isMild = impairment === 'throttled' || impairment === 'disk-slow';
-    // Nothing is known about an older build, so it is worth a try only if this server does not work at all.
-    if (!this.#reports(member)) return !isMild && impairment !== 'entries-lost';
     const report = this.#recent(member)?.report;
     if (report === undefined) return false;
     if (impairment === 'entries-lost') return this.isStarved(member);
@@ -213,10 +209,6 @@ export class Fitness {
   get #isStuck(): boolean {
     const { node, options } = this.#parts;
     return node.role === 'leader' && this.commitWait.ms > options.electionTimeoutMs;
-  }
-
-  #reports(member: MemberId): boolean {
-    return this.#hooks.release.sharesWith(member, 'fitnessReports');
   }
 
   #recent(member: MemberId): Heard | undefined {

@@ -34,7 +34,7 @@ export interface Proposal {
   readonly command: Uint8Array;
 }
 
-/** A part of a large command, which is applied when its last slice is. Since release 2. */
+/** A part of a large command, which is applied when its last slice is. */
 export interface Slice extends Omit<Proposal, 'command'> {
   /** The length of the whole command. */
   readonly commandBytes: number;
@@ -58,7 +58,7 @@ export interface BindRecord {
   readonly incarnation: string;
 }
 
-/** Upgrades the cluster to a release that every member supports. Since release 2. */
+/** Upgrades the cluster to a release that every member supports. */
 export interface ReleaseRecord extends ReleaseNeed {
   readonly record: 'release';
 }
@@ -71,7 +71,7 @@ export interface ServerEntry {
   readonly to?: ServerEndpoints;
   /** Set for a read replica, which never votes. With `voting`, the server keeps a vote that it has until a spare can take it. */
   readonly copy?: true;
-  /** Set if the leader decides whether the server votes. `replicasMin` is its `min-replicas-to-write`. Since release 6. */
+  /** Set if the leader decides whether the server votes. `replicasMin` is its `min-replicas-to-write`. */
   readonly voting?: { readonly replicasMin: number };
 }
 
@@ -84,7 +84,7 @@ export interface WitnessSet {
   readonly tieBreaker: MemberId;
 }
 
-/** Updates the entries of servers by id. A null entry is deleted. Since release 2. */
+/** Updates the entries of servers by id. A null entry is deleted. */
 export interface ServersRecord {
   readonly record: 'servers';
   readonly entries: Readonly<Record<string, ServerEntry | null>>;
@@ -161,6 +161,10 @@ export const proposalsOf = ({ type, data }: Entry): readonly Proposal[] =>
 /** Whether an entry is marked as a record of the replica. This decodes nothing. */
 export const holdsRecord = ({ type, data }: Pick<Entry, 'type' | 'data'>): boolean =>
   type === 'normal' && data[0] === KIND_RECORD;
+
+/** Whether an entry has proposals or a slice. This decodes nothing. */
+export const holdsCommands = (entry: Entry): boolean =>
+  entry.type === 'normal' && entry.data.length > 0 && !holdsRecord(entry);
 
 /** The record in an entry, or null if it has another kind of content. */
 export function recordOf(entry: Entry): ReplicaRecord | null {

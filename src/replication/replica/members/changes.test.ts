@@ -12,7 +12,7 @@ const at = (host: string, logPort = 9_000): ServerEndpoints => ({ host, logPort,
 const FORMER_SERVER = 99;
 
 /** A mock leader of servers that still use their configured addresses. Its records are applied immediately. */
-function leaderOf(voters: readonly number[], release = 2, hosts: readonly string[] = []) {
+function leaderOf(voters: readonly number[], hosts: readonly string[] = []) {
   const servers = new Map(voters.map((server) => [server, at(hosts[server] ?? `kv-${server}`)]));
   const addressBook = new AddressBook(new MemoryStorage(), { own: at('kv-0'), servers, changed: new Set() });
   const conf: ConfState = { voters, votersOutgoing: [], learners: [], learnersNext: [] };
@@ -38,7 +38,6 @@ function leaderOf(voters: readonly number[], release = 2, hosts: readonly string
       node,
       addressBook,
       recorder,
-      release,
       known: [memberId(FORMER_SERVER, 1)],
       logTimeMs: 0,
     });
@@ -86,8 +85,6 @@ test('impossible changes are refused with a reason', () => {
     reasonOf(alone.change({ kind: 'move', server: 0, place: at('x') })),
     /server 0 is the only voter/,
   );
-  const old = leaderOf([0, 1, 2], 1);
-  assert.match(reasonOf(old.change({ ...add, place: at('x') })), /cluster version is 1/);
 });
 
 test('no server can be added at a port that an old incarnation of another server still uses', () => {
@@ -105,13 +102,13 @@ test('no server can be added at a port that an old incarnation of another server
 });
 
 test('a loopback address is not recorded for a cluster that spans several machines', () => {
-  const { change, addressBook } = leaderOf([0, 1, 2], 2, ['localhost']);
+  const { change, addressBook } = leaderOf([0, 1, 2], ['localhost']);
   assert.match(
     reasonOf(change({ kind: 'move', server: 1, place: at('x') })),
     /server 0 at localhost.*cannot reach/,
   );
   assert.equal(addressBook.isReplicated, false);
-  const local = leaderOf([0, 1, 2], 2, ['localhost', '127.0.0.1', '127.0.0.2']);
+  const local = leaderOf([0, 1, 2], ['localhost', '127.0.0.1', '127.0.0.2']);
   assert.match(
     reasonOf(local.change({ kind: 'add', server: 3, place: at('x', 7), copy: false })),
     /other machines cannot reach/,
@@ -133,7 +130,7 @@ test('leadership is transferred only to a voter that is responding', () => {
 const enlistment = { kind: 'enlist', server: 7, copy: false, replicasMin: 1, isNew: true } as const;
 
 test('a new server enlists under an unused id, even at the address of a member', () => {
-  const { change, addressBook } = leaderOf([0], 6, ['localhost']);
+  const { change, addressBook } = leaderOf([0], ['localhost']);
   const place = at('10.0.0.1');
   const own: MemberChange = { ...enlistment, server: 0, place, replicasMin: 0, isNew: false };
   for (const wish of [own, { ...enlistment, place }])
@@ -148,5 +145,4 @@ test('a new server enlists under an unused id, even at the address of a member',
   assert.match(reasonOf(change({ ...enlistment, place, server: 0 })), /id 0 is taken/);
   assert.match(reasonOf(change({ ...enlistment, place, server: FORMER_SERVER })), /is taken/);
   assert.match(reasonOf(change({ ...enlistment, place, isNew: false })), /7 is not a member/);
-  assert.match(reasonOf(leaderOf([0], 5).change(own)), /version is 5.*kvraft upgrade --finish/);
 });

@@ -1,4 +1,3 @@
-import { releaseOf, supports } from '../../../common/releases.ts';
 import { isLoopback } from '../../../base/loopback.ts';
 import { isSameEndpoints, portOf, type ServerEndpoints } from '../../net/server-address.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
@@ -64,8 +63,6 @@ export interface ChangeOptions {
   readonly logTimeMs: number;
   readonly addressBook: AddressBook;
   readonly recorder: Pick<AddressRecorder, 'isInFlight' | 'write'>;
-  /** The cluster version. */
-  readonly release: number;
   /** See `VoteAssigner`. */
   readonly prefer: (spare: MemberId) => void;
 }
@@ -81,13 +78,7 @@ export function beginChange(change: MemberChange, options: ChangeOptions): Chang
   if (change.kind === 'transfer') return transfer(change.server, options);
   if (change.kind === 'remove') return remove(change.server, options);
   if (change.kind === 'enlist') return enlist(change, options);
-  const { node, addressBook, recorder, release } = options;
-  if (!supports(release, 'replicatedAddresses')) {
-    return refused(
-      'the cluster version is 1, in which each server uses the addresses in its own configuration: ' +
-        'upgrade the cluster (see kvraft upgrade), or edit the configuration',
-    );
-  }
+  const { node, addressBook, recorder } = options;
   if (recorder.isInFlight) return IN_PROGRESS;
   const conf = node.confStateAt(node.appliedIndex);
   if (!('place' in change)) return forget(change.server, conf, options);
@@ -113,13 +104,7 @@ function writeEntry(
 /** The address is not compared with those of the others, because containers take over each other's addresses. */
 function enlist(change: Enlistment, options: ChangeOptions): ChangeAnswer {
   const { server, place: endpoints, copy, replicasMin, isNew } = change;
-  const { node, known, addressBook, recorder, release } = options;
-  if (!supports(release, 'assignedVotes')) {
-    return refused(
-      `the cluster version is ${release}, and replicas need version ${releaseOf('assignedVotes')}: ` +
-        'run kvraft upgrade --finish on the primary',
-    );
-  }
+  const { node, known, addressBook, recorder } = options;
   if (recorder.isInFlight) return IN_PROGRESS;
   const conf = node.confStateAt(node.appliedIndex);
   const isAmong = (members: readonly MemberId[]): boolean => serversOf(members).includes(server);

@@ -5,6 +5,7 @@ import { createPrng } from '../../../base/prng.ts';
 import {
   DRAFT,
   needFor,
+  OLDEST_RELEASE,
   RELEASE,
   RELEASE_1,
   versionFor,
@@ -14,13 +15,21 @@ import { MemoryStorage } from '../../../state/values/memory-storage.ts';
 import { ManualClock } from '#test/support/replication/net/transport.js';
 import type { Entry } from '../../raft/types.ts';
 import { SimDisk } from '../../../verification/sim/disk.ts';
-import { ClusterRelease, releaseNeeded } from './cluster-release.ts';
-import { decodeEntry, encodeRecord, releaseNeededBy, type ReleaseRecord } from '../log/envelope.ts';
+import { applyRelease, ClusterRelease, isBlankLog, releaseNeeded } from './cluster-release.ts';
+import {
+  decodeEntry,
+  encodeProposals,
+  encodeRecord,
+  releaseNeededBy,
+  type ReleaseRecord,
+} from '../log/envelope.ts';
 import { Identity } from './identity.ts';
 
 const FINISH_MS = 1_000;
 const MEMBERS = [0, 1, 2];
-const RELEASE_2: ReleaseRecord = { record: 'release', release: 2, version: versionFor(2) };
+const OLD = OLDEST_RELEASE;
+const OLDEST: ReleaseRecord = { record: 'release', ...needFor(OLD) };
+const NEWEST: ReleaseRecord = { record: 'release', ...needFor(RELEASE) };
 
 const entry = (record: ReleaseRecord): Entry => ({
   index: 1,
@@ -33,7 +42,20 @@ const entry = (record: ReleaseRecord): Entry => ({
 /** Server 0, running a build that supports `release`. The test plays the other members. */
 class TestServer {
   readonly clock = new ManualClock();
-  readonly store = new MemoryStorage();
+  readonly store = Object.assign(new MemoryStorage(), {
+    position: { index: 5, term: 1, stampMs: 0 },
+    durablePosition: { index: 0, term: 0, stampMs: 0 },
+    checkpoint: () => void this.steps.push('checkpoint'),
+  });
+  readonly steps: string[] = [];
+  readonly machine = {
+    needsReload: false,
+    upgrade: (to: number) => void this.upgrades.push(to),
+    load: () => {
+      this.machine.needsReload = false;
+      this.steps.push('load');
+    },
+  };
   readonly vfs = new SimDisk({ prng: createPrng(1), schedule: () => undefined }).mount();
   readonly identity: Identity;
   readonly release: ClusterRelease;
@@ -42,12 +64,16 @@ class TestServer {
   readonly upgrades: number[] = [];
   readonly connections = new Set<number>();
 
-  constructor(release = 2) {
+  constructor(release = RELEASE, state: ReleaseRecord | null = OLDEST) {
     this.identity = this.open(release);
+    if (state !== null) {
+      this.identity.need(state);
+      applyRelease({ store: this.store, machine: {} }, state, 0);
+    }
     this.release = new ClusterRelease({
       identity: this.identity,
       store: this.store,
-      machine: { upgrade: (to) => this.upgrades.push(to) },
+      machine: this.machine,
       transport: {
         connected: (server) => this.connections.has(server),
         dismiss: (server) => this.dismissed.push(server),
@@ -77,18 +103,18 @@ class TestServer {
   }
 }
 
-const upgraded = { kind: 'record', record: RELEASE_2 };
+const upgraded = { kind: 'record', record: NEWEST };
 
 test('a cluster upgrades once all members have supported a release for the whole rollback window', () => {
   const server = new TestServer();
-  server.meet(1, 2);
+  server.meet(1, RELEASE);
   assert.equal(server.tick(), undefined);
   assert.match(server.release.waiting(MEMBERS), /^server 2 to be reachable$/);
-  server.meet(2, 1);
+  server.meet(2, OLD);
   server.clock.advance(FINISH_MS);
   assert.equal(server.tick(), undefined);
-  assert.match(server.release.waiting(MEMBERS), /^server 2 to run kvraft 0\.2\.0 or newer$/);
-  server.meet(2, 2);
+  assert.match(server.release.waiting(MEMBERS), /^server 2 to run kvraft 0\.7\.0 or newer$/);
+  server.meet(2, RELEASE);
   assert.equal(server.tick(), undefined, 'the window starts when the last member is upgraded');
   server.clock.advance(FINISH_MS - 1);
   assert.equal(server.tick(), undefined);
@@ -99,8 +125,8 @@ test('a cluster upgrades once all members have supported a release for the whole
 
 test('a finish request skips the rollback window, and a failed one is not remembered', () => {
   const server = new TestServer();
-  server.meet(1, 2);
-  server.meet(2, 2);
+  server.meet(1, RELEASE);
+  server.meet(2, RELEASE);
   server.connections.delete(2);
   server.release.finish(MEMBERS);
   server.connections.add(2);
@@ -111,8 +137,8 @@ test('a finish request skips the rollback window, and a failed one is not rememb
 
 test('the rollback window also runs on followers, so a new leader does not restart it', () => {
   const server = new TestServer();
-  server.meet(1, 2);
-  server.meet(2, 2);
+  server.meet(1, RELEASE);
+  server.meet(2, RELEASE);
   assert.equal(server.tick(false), undefined);
   server.clock.advance(FINISH_MS);
   assert.equal(server.tick(false), undefined);
@@ -122,124 +148,129 @@ test('the rollback window also runs on followers, so a new leader does not resta
 });
 
 test('a new cluster starts at the newest release that all connected members support', () => {
-  const server = new TestServer();
-  server.meet(1, 2);
+  const server = new TestServer(RELEASE, null);
+  server.meet(1, RELEASE);
   server.release.found(MEMBERS);
   assert.deepEqual(server.written, [upgraded]);
-  const mixed = new TestServer();
-  mixed.meet(1, 1);
+  const mixed = new TestServer(RELEASE, null);
+  mixed.meet(1, OLD);
   mixed.release.found(MEMBERS);
-  assert.deepEqual(mixed.written, []);
+  assert.deepEqual(mixed.written, [{ kind: 'record', record: OLDEST }]);
 });
 
 test('before a release record is written, the data directory is marked and older members are disconnected', () => {
   const server = new TestServer();
-  server.meet(1, 1);
-  server.meet(2, 2);
-  server.release.need(releaseNeededBy([entry(RELEASE_2)]));
+  server.meet(1, OLD);
+  server.meet(2, RELEASE);
+  server.release.need(releaseNeededBy([entry(NEWEST)]));
   assert.deepEqual(server.dismissed, [1]);
   assert.match(
-    server.meet(1, 1) ?? '',
-    /server 1 supports only release 1.* run kvraft 0\.2\.0 or newer there/,
+    server.meet(1, OLD) ?? '',
+    /server 1 supports only release 6.* run kvraft 0\.7\.0 or newer there/,
   );
-  assert.equal(server.meet(2, 2), null);
-  assert.equal(server.release.current, 1, 'the version changes only when the record is applied');
-  assert.throws(() => server.open(1), {
+  assert.equal(server.meet(2, RELEASE), null);
+  assert.equal(server.release.current, OLD, 'the version changes only when the record is applied');
+  assert.throws(() => server.open(OLD), {
     code: 'UNSUPPORTED_VERSION',
-    message: /run version 0\.2\.0 or newer; nothing/,
+    message: /run version 0\.7\.0 or newer; nothing/,
   });
-  assert.equal(server.open().needs.release, 2);
+  assert.equal(server.open().needs.release, RELEASE);
 });
 
 test('an older build refuses to write the record of a release that it does not support', () => {
-  const server = new TestServer(1);
-  assert.throws(() => server.release.need(releaseNeededBy([entry(RELEASE_2)])), { code: 'INTERNAL' });
-  assert.equal(server.identity.needs.release, 1);
+  const server = new TestServer(OLD);
+  assert.throws(() => server.release.need(releaseNeededBy([entry(NEWEST)])), { code: 'INTERNAL' });
+  assert.equal(server.identity.needs.release, OLD);
 });
 
 test('an older build fails on contact with an upgraded cluster, and names the required version', () => {
-  const server = new TestServer(1);
+  const server = new TestServer(OLD);
   const error = {
     code: 'UNSUPPORTED_VERSION',
-    message: /supports only release 1: run version 0\.2\.0 or newer/,
+    message: /supports only release 6: run version 0\.7\.0 or newer/,
   };
-  assert.throws(() => server.meet(1, 2, RELEASE_2), error);
+  assert.throws(() => server.meet(1, RELEASE, NEWEST), error);
 });
 
 test('the cluster version is stored in the state, and the state machine is upgraded once', () => {
   const server = new TestServer();
-  server.release.apply(RELEASE_2, 5);
-  server.release.apply(RELEASE_2, 6);
-  assert.deepEqual(server.upgrades, [2]);
+  server.release.apply(NEWEST, 5);
+  server.release.apply(NEWEST, 6);
+  assert.deepEqual(server.upgrades, [RELEASE]);
   server.release.load();
-  assert.equal(server.release.current, 2);
+  assert.equal(server.release.current, RELEASE);
   assert.equal(server.release.waiting(MEMBERS), '');
-  assert.equal(releaseNeeded(server.store, []).release, 2);
+  assert.equal(releaseNeeded(server.store, []).release, RELEASE);
 });
 
 test('a data directory no longer requires a release whose record was truncated from the log', () => {
   const server = new TestServer();
-  assert.equal(releaseNeeded(server.store, [entry(RELEASE_2)]).release, 2);
-  server.identity.need(RELEASE_2);
+  assert.equal(releaseNeeded(server.store, [entry(NEWEST)]).release, RELEASE);
+  server.identity.need(NEWEST);
   server.identity.need(releaseNeeded(server.store, []));
-  assert.equal(server.open(1).needs.release, 1);
-});
-
-const NEWEST: ReleaseRecord = { record: 'release', ...needFor(RELEASE) };
-const upgradedToNewest = { kind: 'record', record: NEWEST };
-
-test('a cluster of release 1 upgrades directly to the newest release', () => {
-  const server = new TestServer(RELEASE);
-  server.meet(1, RELEASE);
-  server.meet(2, RELEASE);
-  server.release.finish(MEMBERS);
-  assert.deepEqual(server.written, [upgradedToNewest]);
-  server.release.apply(NEWEST, 5);
-  assert.deepEqual(server.upgrades, [RELEASE]);
-  assert.deepEqual(releaseNeeded(server.store, []), needFor(RELEASE));
-});
-
-test('the rollback window starts again when the members support a later release', () => {
-  const server = new TestServer(RELEASE);
-  server.meet(1, RELEASE);
-  server.meet(2, 2);
-  assert.equal(server.tick(), undefined);
-  server.clock.advance(FINISH_MS - 1);
-  server.meet(2, RELEASE);
-  assert.equal(server.tick(), undefined);
-  server.clock.advance(FINISH_MS - 1);
-  assert.equal(server.tick(), undefined);
-  server.clock.advance(1);
-  assert.deepEqual(server.tick(), upgradedToNewest);
-});
-
-test('a finish request that fails does not upgrade to an intermediate release, but the timer does', () => {
-  const server = new TestServer(RELEASE);
-  server.meet(1, RELEASE);
-  server.meet(2, 2);
-  server.release.finish(MEMBERS);
-  assert.equal(server.tick(), undefined);
-  assert.ok(server.release.waiting(MEMBERS).includes(`server 2 to run kvraft ${versionFor(RELEASE)}`));
-  server.clock.advance(FINISH_MS);
-  assert.deepEqual(server.tick(), upgraded);
+  assert.equal(server.open(OLD).needs.release, OLD);
 });
 
 test('a new store skips the rollback window only for its first release', () => {
-  const server = new TestServer(RELEASE);
+  const server = new TestServer(RELEASE, null);
   server.meet(1, RELEASE);
-  server.meet(2, 2);
+  server.meet(2, OLD);
   server.release.found(MEMBERS);
-  assert.deepEqual(server.tick(), upgraded);
-  server.release.apply(RELEASE_2, 5);
+  server.written.length = 0;
+  server.release.apply(OLDEST, 5);
   server.meet(2, RELEASE);
   assert.equal(server.tick(), undefined);
   server.clock.advance(FINISH_MS);
-  assert.deepEqual(server.tick(), upgradedToNewest);
+  assert.deepEqual(server.tick(), upgraded);
+});
+
+const EARLIER: ReleaseRecord = { record: 'release', ...needFor(OLD - 1) };
+
+test('a leader raises an earlier cluster version at once, but only to the oldest one that it serves', () => {
+  const server = new TestServer(RELEASE, EARLIER);
+  const { release, written } = server;
+  server.meet(1, RELEASE);
+  server.meet(2, RELEASE);
+  release.finish(MEMBERS);
+  server.tick();
+  server.clock.advance(FINISH_MS);
+  assert.equal(server.tick(), undefined, 'the newest release waits for the migration');
+  release.migrate({ role: 'follower', term: 1 });
+  assert.match(release.migration, /kvraft upgrade --finish/);
+  release.migrate({ role: 'leader', term: 2 });
+  assert.deepEqual(written, [], 'the entries of earlier terms come first');
+  server.connections.clear();
+  release.migrate({ role: 'leader', term: 1 });
+  release.migrate({ role: 'leader', term: 1 });
+  assert.deepEqual(written, [{ kind: 'record', record: OLDEST }]);
+});
+
+test('a migrated state is loaded only once it is durable, and no request is served before', () => {
+  const { release, machine, store, steps } = new TestServer(RELEASE, EARLIER);
+  release.apply(OLDEST, 5);
+  machine.needsReload = true;
+  release.migrate({ role: 'follower', term: 1 });
+  assert.deepEqual([steps, release.isMigrated], [['checkpoint'], false]);
+  store.durablePosition = store.position;
+  release.migrate({ role: 'follower', term: 1 });
+  assert.deepEqual([steps, release.isMigrated], [['checkpoint', 'load'], true]);
+});
+
+test('a log with a command can no longer begin at any release', () => {
+  const logOf = (...entries: Entry[]) => ({
+    ...{ firstIndex: 1, lastIndex: entries.length },
+    entries: (from: number, to: number) => entries.slice(from - 1, to - 1),
+  });
+  const empty = { ...entry(OLDEST), data: new Uint8Array(0) };
+  const command = { ...empty, data: encodeProposals([{ origin: 0, boot: 1, id: 1, command: Buffer.of(1) }]) };
+  assert.equal(isBlankLog(logOf(empty, entry(OLDEST))), true);
+  assert.equal(isBlankLog(logOf(empty, command, empty)), false);
+  assert.equal(isBlankLog({ ...logOf(empty), firstIndex: 2 }), false);
 });
 
 test('a log needs the newest release that it names, in any order', () => {
-  assert.deepEqual(releaseNeededBy([entry(NEWEST), entry(RELEASE_2)]), NEWEST);
-  assert.deepEqual(releaseNeededBy([entry(RELEASE_2), entry(NEWEST)]), NEWEST);
+  assert.deepEqual(releaseNeededBy([entry(NEWEST), entry(OLDEST)]), NEWEST);
+  assert.deepEqual(releaseNeededBy([entry(OLDEST), entry(NEWEST)]), NEWEST);
 });
 
 /** Every form of the newest release except the one that this build implements. Draft 0 is the final form. */
@@ -297,7 +328,7 @@ test('a peer of another draft is refused and does not count for an upgrade', () 
 });
 
 test('a final release accepts any draft of a later release as a peer, and a draft does not', () => {
-  assert.equal(new TestServer(2).meet(1, { release: 3, draft: 7 }), null);
+  assert.equal(new TestServer(OLD).meet(1, { release: OLD + 1, draft: 7 }), null);
   const refusal = new TestServer(RELEASE).meet(1, { release: RELEASE + 1 });
   assert.equal(refusal === null, DRAFT === 0);
 });

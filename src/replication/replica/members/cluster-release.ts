@@ -5,16 +5,16 @@ import {
   describeRelease,
   isOtherDraft,
   needFor,
+  OLDEST_RELEASE,
   RELEASE_1,
   versionFor,
   type ReleaseNeed,
-  supports,
-  type Feature,
 } from '../../../common/releases.ts';
 import type { PeerIdentity, Transport } from '../../net/transport.ts';
+import type { CoreNode } from '../../raft/core-node.ts';
 import { serverOf, type Entry, type MemberId } from '../../raft/types.ts';
-import { namespaces, type StateStorage } from '../../store/store.ts';
-import { encodeRecord, releaseNeededBy, type ReleaseRecord } from '../log/envelope.ts';
+import { namespaces, type StateStorage, type Store } from '../../store/store.ts';
+import { encodeRecord, holdsCommands, releaseNeededBy, type ReleaseRecord } from '../log/envelope.ts';
 import type { Identity } from './identity.ts';
 import type { StateMachine } from '../../../common/state-machine.ts';
 
@@ -22,8 +22,8 @@ const KEY = `${namespaces.replica}release`;
 
 export interface ClusterReleaseParts {
   readonly identity: Identity;
-  readonly store: StateStorage;
-  readonly machine: Pick<StateMachine, 'upgrade'>;
+  readonly store: StateStorage & Pick<Store, 'position' | 'durablePosition' | 'checkpoint'>;
+  readonly machine: Pick<StateMachine, 'upgrade' | 'needsReload' | 'load'>;
   readonly transport: Pick<Transport, 'connected' | 'dismiss'>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -69,9 +69,35 @@ export class ClusterRelease {
     return this.#parts.identity.needs;
   }
 
-  /** Whether this build and a member's both have a feature. That is enough for messages that leave nothing on disk. */
-  sharesWith(member: MemberId, feature: Feature): boolean {
-    return supports(Math.min(this.#known, this.#peers.get(member) ?? this.current), feature);
+  /** False until the state has reached the oldest release whose rules this build has. Requests wait until then. */
+  get isMigrated(): boolean {
+    return this.current >= OLDEST_RELEASE && this.#parts.machine.needsReload !== true;
+  }
+
+  /** What the migration of an older cluster's data is waiting for, or empty. */
+  get migration(): string {
+    if (this.needs.release >= OLDEST_RELEASE || this.#parts.store.position.index === 0) return '';
+    return (
+      `for cluster version ${OLDEST_RELEASE}: start a majority of the servers, and if kvraft ` +
+      `${versionFor(OLDEST_RELEASE)} leads, run kvraft upgrade --finish`
+    );
+  }
+
+  /**
+   * Takes the next step towards `isMigrated`. A leader does not wait for the other members or a rollback window, because it serves
+   * nothing at the current version, and its peers support the next.
+   */
+  migrate({ role, term }: Pick<CoreNode, 'role' | 'term'>): void {
+    const { store, machine, logger } = this.#parts;
+    if (machine.needsReload !== true) {
+      // Until the leader has applied the earlier terms, their entries may hold the record.
+      if (role === 'leader' && store.position.term === term) this.#upgradeTo(OLDEST_RELEASE);
+    } else if (store.durablePosition.index < store.position.index) {
+      store.checkpoint();
+    } else {
+      machine.load();
+      logger.info({ release: this.current }, 'migrated the data of an earlier version');
+    }
   }
 
   /** Reads the cluster version from the state. Called at startup and after a snapshot is installed. */
@@ -139,7 +165,7 @@ export class ClusterRelease {
    * effect, not even an upgrade to an intermediate release: an operator who is told that it failed can still roll back.
    */
   finish(members: readonly MemberId[]): void {
-    if (this.#missing(members).length === 0 && this.#knownByAll(members) === this.#known)
+    if (this.isMigrated && this.#missing(members).length === 0 && this.#knownByAll(members) === this.#known)
       this.#upgradeTo(this.#known);
   }
 
@@ -151,7 +177,7 @@ export class ClusterRelease {
 
   /** Tracks the rollback window and, on the leader, upgrades the cluster when the window has passed. */
   tick(members: readonly MemberId[], leads: boolean): void {
-    if (this.current >= this.#known) return;
+    if (this.current >= this.#known || !this.isMigrated) return;
     const { clock, options } = this.#parts;
     const release = this.#knownByAll(members);
     if (release !== this.#ready.release) this.#ready = { release, sinceMs: clock.monotonicMs() };
@@ -160,7 +186,7 @@ export class ClusterRelease {
   }
 
   /**
-   * Called by the leader that bootstraps a cluster, before it appends any command. There is no data to roll back to, so the
+   * Called by the leader that bootstraps a cluster, while the log has no command. There is no data to roll back to, so the
    * cluster starts at the newest release that all connected members support.
    */
   found(members: readonly MemberId[]): void {
@@ -215,9 +241,17 @@ export class ClusterRelease {
   }
 }
 
+/** Whether a log that no snapshot precedes has no command yet, so that its cluster can still begin at any release. */
+export function isBlankLog(log: Pick<CoreNode, 'firstIndex' | 'lastIndex' | 'entries'>): boolean {
+  if (log.firstIndex > 1) return false;
+  for (let index = 1; index <= log.lastIndex; index++)
+    if (log.entries(index, index + 1).some(holdsCommands)) return false;
+  return true;
+}
+
 /** Upgrades a state to a release at this log time, unless it already has that release. */
 export function applyRelease(
-  { store, machine }: Pick<ClusterReleaseParts, 'store' | 'machine'>,
+  { store, machine }: { readonly store: StateStorage; readonly machine: Pick<StateMachine, 'upgrade'> },
   { release, version, draft }: ReleaseNeed,
   stampMs: number,
 ): void {

@@ -8,10 +8,9 @@ import {
   describeRelease,
   isOtherDraft,
   needFor,
+  OLDEST_RELEASE,
   RELEASE,
   RELEASE_1,
-  releaseOf,
-  supports,
   type ReleaseNeed,
 } from '../../../common/releases.ts';
 import { memberId, type MemberId } from '../../raft/types.ts';
@@ -21,12 +20,9 @@ import { replaceFileOn, type Vfs } from '../../wal/vfs.ts';
 export type EngineName = 'raft' | 'primary-backup';
 
 const FILE = 'identity.json';
-/** The format of a data directory that kvraft 0.1.0 can open. */
+/** The format of a data directory whose log has no release record. */
 const FORMAT_1 = 1;
-/**
- * The format of a data directory that kvraft 0.1.0 must not open. That version rejects any other format than
- * 1 without changing anything.
- */
+/** The format of a data directory that names the release which it needs. */
 const FORMAT = 2;
 
 interface IdentityFile {
@@ -219,6 +215,11 @@ export class Identity {
     return this.#file.needs ?? RELEASE_1;
   }
 
+  /** False until the log has a release record. A leader appends no command of its own before that, because it would fall under release 1. */
+  get hasRelease(): boolean {
+    return this.#file.needs !== undefined;
+  }
+
   /**
    * Sets the required release. Call this before writing any data of that release. It is lowered again if a
    * conflict truncates all such entries.
@@ -238,8 +239,7 @@ export class Identity {
   /** Moves the directory to a new cluster. Until `finishRecovery`, builds that could not finish the recovery refuse it. */
   beginRecovery(clusterId: string, plan: Omit<Recovery, 'isFinished'>): void {
     const recovery = { ...plan, isFinished: false };
-    const feature = plan.skips === undefined ? 'recovery' : 'skippedRequests';
-    const needs = needFor(Math.max(this.needs.release, releaseOf(feature)));
+    const needs = needFor(Math.max(this.needs.release, OLDEST_RELEASE));
     this.#save(withNeeds({ ...this.#file, clusterId, pins: {}, recovery }, needs));
   }
 
@@ -288,7 +288,7 @@ const withNeeds = (
   { format: _format, needs: _needs, ...rest }: IdentityFile,
   needs: ReleaseNeed,
 ): IdentityFile =>
-  supports(needs.release, 'storedRelease')
+  needs.release > RELEASE_1.release
     ? { format: FORMAT, needs: { ...needs }, ...rest }
     : { format: FORMAT_1, ...rest };
 

@@ -20,9 +20,10 @@ import type { Position } from '../../store/store.ts';
 import type { Done } from '../../wal/vfs.ts';
 import { releaseNeeded } from '../members/cluster-release.ts';
 import { LogReplay, type ReplayedMachine } from '../apply/log-replay.ts';
+import { releaseNeededBy } from '../log/envelope.ts';
 import type { Recovery } from '../members/identity.ts';
 import { recordTerm } from '../members/timeline.ts';
-import type { OpenDataDirectory } from '../open/open-data-directory.ts';
+import { unappliedChanges, type OpenDataDirectory } from '../open/open-data-directory.ts';
 import type { ReplicaOptions } from '../options.ts';
 
 const SPACE_CHECK_MS = 1_000;
@@ -68,8 +69,11 @@ export async function prepareState(
   const { store, machine, initial, options } = member;
   const { index, term } = start;
   if (store.position.index >= index) return;
+  // A leader appends a release record only after it has applied the previous one, so all but the last are committed.
+  const upgrades = unappliedChanges(initial).filter((entry) => releaseNeededBy([entry]) !== null);
+  const commitIndex = Math.max(initial.hardState.commitIndex, upgrades.at(-2)?.index ?? 0);
   // The store saves no state that is ahead of this index.
-  const settledIndex = Math.min(initial.hardState.commitIndex, replaying.skipsFrom - 1, index - 1);
+  const settledIndex = Math.min(commitIndex, replaying.skipsFrom - 1, index - 1);
   store.setLogDurable(settledIndex);
   const replay = new LogReplay(store, replaying.machine);
   store.beforeFreeze = (bytesMax) => {
@@ -80,8 +84,10 @@ export async function prepareState(
     for (const entry of unappliedEntries(member)) {
       if (entry.index <= store.position.index || entry.index >= index) continue;
       replay.apply(entry);
-      if (store.dirtyBytes > options.dirtyBytesMax && entry.index <= settledIndex)
-        await written(member, (done) => store.whenDurable(done));
+      const needsCheckpoint = store.dirtyBytes > options.dirtyBytesMax || machine.needsReload === true;
+      if (!needsCheckpoint || entry.index > settledIndex) continue;
+      await written(member, (done) => store.whenDurable(done));
+      if (machine.needsReload === true) machine.load();
     }
     const { stampMs } = lastPosition(member);
     replay.sliced.retain([]);

@@ -75,7 +75,7 @@ function leader(): {
     schedule: () => undefined,
     wholeBytesMax: 100,
     sliceBytes: 100,
-    sliced: () => ({ arrivedBytes: () => state.arrivedBytes }),
+    sliced: { arrivedBytes: () => state.arrivedBytes },
   });
   return { router, sent, state };
 }

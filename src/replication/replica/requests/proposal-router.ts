@@ -47,8 +47,7 @@ export interface ProposalRouterOptions {
   /** Commands larger than this are sent in slices. */
   readonly wholeBytesMax: number;
   readonly sliceBytes: number;
-  /** Returns the progress of sliced commands, or null at cluster version 1, which has no slices. */
-  readonly sliced: () => Pick<SlicedCommands, 'arrivedBytes'> | null;
+  readonly sliced: Pick<SlicedCommands, 'arrivedBytes'>;
 }
 
 /**
@@ -166,10 +165,9 @@ export class ProposalRouter<Result> {
   #withoutSliced(outgoing: readonly Outgoing[]): readonly Outgoing[] {
     const { node, boot, wholeBytesMax, sliced } = this.#options;
     const isSmall = ({ command }: Outgoing): boolean => command.length <= wholeBytesMax;
-    const arrived = outgoing.every(isSmall) ? null : sliced();
-    if (arrived === null) return outgoing;
+    if (outgoing.every(isSmall)) return outgoing;
     for (const each of outgoing)
-      if (!isSmall(each)) this.#slices.add(each, arrived.arrivedBytes(node.id, boot, each.id));
+      if (!isSmall(each)) this.#slices.add(each, sliced.arrivedBytes(node.id, boot, each.id));
     return outgoing.filter(isSmall);
   }
 

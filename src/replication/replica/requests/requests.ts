@@ -2,7 +2,6 @@ import type { Durations } from '../../../base/durations.ts';
 import type { Prng } from '../../../base/prng.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
-import { supports } from '../../../common/releases.ts';
 import type { StateMachine } from '../../../common/state-machine.ts';
 import type { Forward, ForwardRefused, Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
@@ -62,7 +61,7 @@ interface RequestParts<Result> extends DeadlineParts {
   readonly options: ReplicaOptions;
 }
 
-interface RequestHooks extends Pick<ClockKeeperHooks, 'voters' | 'onCheckWithoutCommand'> {
+interface RequestHooks extends Pick<ClockKeeperHooks, 'voters'> {
   readonly logTime: LogTime;
   readonly sliced: SlicedCommands;
   readonly stalls: Stalls;
@@ -77,8 +76,8 @@ interface RequestHooks extends Pick<ClockKeeperHooks, 'voters' | 'onCheckWithout
   readonly unwritableVoters: () => readonly number[] | null;
   /** Schedules a turn of the replica loop. */
   readonly schedule: () => void;
-  /** Returns the cluster version. */
-  readonly release: () => number;
+  /** See `ClusterRelease.isMigrated`. */
+  readonly isMigrated: () => boolean;
 }
 
 /**
@@ -104,7 +103,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
 
   constructor(parts: RequestParts<Result>, hooks: RequestHooks) {
     const { node, transport, clock, prng, options, wal, store } = parts;
-    const { logTime, schedule, traces, release } = hooks;
+    const { logTime, schedule, traces } = hooks;
     this.#parts = parts;
     this.#hooks = hooks;
     // An entry must fit into a segment.
@@ -118,7 +117,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
       entryBytes,
       wholeBytesMax: Math.min(options.sliceBytes ?? WHOLE_BYTES_MAX, fittingBytes),
       sliceBytes: Math.min(options.sliceBytes ?? SLICE_BYTES, fittingBytes),
-      sliced: () => (supports(release(), 'slicedCommands') ? hooks.sliced : null),
+      sliced: hooks.sliced,
       logTimeMs: () => logTime.nowMs(),
       backlog: () => store.dirtyBytes / options.dirtyBytesMax,
       sizeRefusal: hooks.sizeRefusal,
@@ -182,7 +181,8 @@ export class Requests<Result> implements ProposalObserver<Result> {
     const isCurrent =
       node.confirmsAlone(this.#hasLeases ? nowMs : undefined) &&
       index >= Math.max(node.commitIndex, this.#firstReadableIndex) &&
-      !this.clockKeeper.isHolding;
+      !this.clockKeeper.isHolding &&
+      this.#hooks.isMigrated();
     if (!isCurrent) return null;
     // The time of the read is taken first, so that nothing is due at that time either.
     const logTimeMs = this.#hooks.logTime.nowMs();
@@ -201,6 +201,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
     this.clockKeeper.poll();
     if (this.#heldReads.length > 0 && !this.clockKeeper.isHolding)
       for (const [context, from] of this.#heldReads.splice(0)) this.readIndex(context, from);
+    if (!this.#hooks.isMigrated()) return;
     const due = this.#batches.due();
     if (due.proposals) {
       this.#deadlines.take();
@@ -354,7 +355,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
   }
 
   get #hasLeases(): boolean {
-    return this.#parts.options.leaseReads === true && supports(this.#hooks.release(), 'leaseReads');
+    return this.#parts.options.leaseReads === true;
   }
 
   get #refuses(): KvraftError | null {

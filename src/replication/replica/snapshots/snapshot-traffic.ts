@@ -1,7 +1,6 @@
 import type { Clock } from '../../../base/clock.ts';
 import { messageOf } from '../../../common/errors.ts';
 import { FailureLog } from '../../../common/failure-log.ts';
-import { supports } from '../../../common/releases.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import { NO_MEMBER, serverOf, type MemberId } from '../../raft/types.ts';
@@ -170,7 +169,7 @@ export class SnapshotTraffic {
       term: node.term,
       snapshot,
       conf: encodeConf(node.confStateAt(index), release.needs, timeline),
-      diskBytes: supports(release.current, 'snapshotSize') ? leastBytesOf(store) : undefined,
+      diskBytes: leastBytesOf(store),
       nowMs: startMs,
       send: (chunk) => transport.send(member, chunk),
       onEnd: (error, sentBytes) => {

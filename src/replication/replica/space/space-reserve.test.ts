@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RELEASE, releaseOf } from '../../../common/releases.ts';
 import type { SpaceLevel } from '../../../common/state-machine.ts';
 import { SpaceReserve } from './space-reserve.ts';
 
@@ -21,7 +20,7 @@ test('ticks stop computing the level of the cluster once every disk has recovere
     machine: { space: { report: (_: SpaceLevel, cluster: SpaceLevel) => reported.push(cluster) } },
     transport: { connected: () => true },
   };
-  const hooks = { engine: { voters: { members: [0, 1], quorum: 2 } }, release: () => 4 };
+  const hooks = { engine: { voters: { members: [0, 1], quorum: 2 } } };
   const reserve = new SpaceReserve(parts as never, hooks as never);
   const recoveries = [() => reserve.onNotice(1, { level: 'ample' }), () => reserve.onConnected(1)];
   for (const recover of recoveries) {
@@ -63,7 +62,7 @@ test('a disk that keeps becoming short is logged once, with the space that is al
   };
   const reserve = new SpaceReserve(
     parts as never,
-    { engine: { members: [], voters: { members: [] } }, followers: NO_FOLLOWERS, release: () => 3 } as never,
+    { engine: { members: [], voters: { members: [] } }, followers: NO_FOLLOWERS } as never,
   );
   const levels = [8, 0, 8].map((dirtyMib, nowMs) => {
     store.dirtyBytes = dirtyMib * MIB;
@@ -75,7 +74,7 @@ test('a disk that keeps becoming short is logged once, with the space that is al
 });
 
 /** A server with a reserve of 256 MiB. `tickAt` applies an entry, which takes a millisecond, and returns `mustWait` and what the reserve has started. */
-function shortServer(entryBytes = 0, release = RELEASE) {
+function shortServer(entryBytes = 0) {
   const notices: object[] = [];
   const limits: number[] = [];
   const calls: string[] = [];
@@ -117,7 +116,7 @@ function shortServer(entryBytes = 0, release = RELEASE) {
   };
   const engine = { members: [0, 1], voters: { members: [0], quorum: 1 } };
   const followers = { ...NO_FOLLOWERS };
-  const reserve = new SpaceReserve(parts as never, { engine, followers, release: () => release });
+  const reserve = new SpaceReserve(parts as never, { engine, followers });
   const tickAt = (freeMib: number): unknown[] => {
     disk.freeBytes = freeMib * MIB;
     reserve.tick(store.position.index++);
@@ -255,14 +254,10 @@ test('removals are accepted from the moment at which a write fails, whatever was
     }
 });
 
-test('peers learn that a server is freeing space, or that it is nearly full if they cannot wait for it', () => {
-  const [before, since] = [-1, 0].map((offset) => {
-    const { notices, tickAt } = shortServer(0, releaseOf('spaceFreeing') + offset);
-    tickAt(200);
-    return notices;
-  });
-  assert.deepEqual(before, [{ type: 'DiskSpace', level: 'nearly-full' }]);
-  assert.deepEqual(since, [
+test('peers learn that a server is freeing space', () => {
+  const { notices, tickAt } = shortServer();
+  tickAt(200);
+  assert.deepEqual(notices, [
     { type: 'DiskSpace', level: 'nearly-full', isFreeing: true, changeBytesMax: 64 * MIB },
   ]);
 });

@@ -1,7 +1,6 @@
 /** Keeps part of the disk free, so that removing data still works when the rest is full (docs/adr/0042-space-reserve.md). */
 import type { Clock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/logger.ts';
-import { supports } from '../../../common/releases.ts';
 import type { SpaceLevel, StateMachine } from '../../../common/state-machine.ts';
 import type { SpaceNotice, Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
@@ -83,8 +82,6 @@ interface ReserveParts {
 interface ReserveHooks {
   readonly engine: MemberView;
   readonly followers: Pick<LaggingFollowers, 'absent' | 'lentBytes' | 'awaitOrAbandon'>;
-  /** Returns the cluster version. */
-  readonly release: () => number;
 }
 
 /** What a server reports to its peers about its disk. */
@@ -354,8 +351,7 @@ export class SpaceReserve {
     // Large checkpoints need much temporary space.
     const isDue = dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * reserveBytes, DIRTY_SLACK_SHARE * slackBytes);
     if (isDue || this.#replayBytes > Math.max(this.#backlogBytesMin, spareBytes / 2)) store.checkpoint();
-    if (supports(this.#hooks.release(), 'changeLimit'))
-      this.#limitChanges(changeLimitOf(usage, reserveBytes, this.#changeBytesMax), nowMs);
+    this.#limitChanges(changeLimitOf(usage, reserveBytes, this.#changeBytesMax), nowMs);
     const next = level === 'nearly-full' ? this.#levelBelowReserve(nowMs) : level;
     if (next !== this.#level) this.#changeLevel(next, nowMs, pendingBytes);
   }
@@ -414,13 +410,11 @@ export class SpaceReserve {
 
   #notify(member: MemberId): void {
     const { node, transport } = this.#parts;
-    const release = this.#hooks.release();
-    if (member === node.id || !supports(release, 'spaceReserve')) return;
+    if (member === node.id) return;
     const isFreeing = this.#level === 'freeing';
-    // A leader that cannot be asked to wait has to refuse writes.
     const notice = { type: 'DiskSpace', level: isFreeing ? 'nearly-full' : this.level } as const;
     const limit = this.#changeBytesMax < Infinity && { changeBytesMax: this.#changeBytesMax };
-    transport.send(member, supports(release, 'spaceFreeing') ? { ...notice, isFreeing, ...limit } : notice);
+    transport.send(member, { ...notice, isFreeing, ...limit });
   }
 
   #reclaim(): void {
@@ -471,7 +465,6 @@ export class SpaceReserve {
 
   /** Writes can continue as long as the servers that have space can commit them. */
   #quorumLevelOf(reports: readonly DiskReport[]): ServerLevel {
-    if (!supports(this.#hooks.release(), 'spaceReserve')) return 'ample';
     const levels = reports.map(({ level }) => level);
     return levelOfQuorum(levels, this.#hooks.engine.voters.quorum);
   }
@@ -488,7 +481,6 @@ export class SpaceReserve {
     this.#awaitsQuorum = this.#quorumLevel === 'freeing' || levelOfQuorum(present, quorum) === 'freeing';
     machine.space?.report(this.level, spaceLevelOf(this.#quorumLevel));
     const limits = reports.map(({ changeBytesMax }) => changeBytesMax);
-    if (supports(this.#hooks.release(), 'changeLimit'))
-      machine.limitChanges?.(changeLimitOfQuorum(limits, quorum));
+    machine.limitChanges?.(changeLimitOfQuorum(limits, quorum));
   }
 }

@@ -1,5 +1,4 @@
 import type { Clock } from '../../../base/clock.ts';
-import { supports } from '../../../common/releases.ts';
 import type { PeerMessage, Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import type { MemberId } from '../../raft/types.ts';
@@ -35,8 +34,6 @@ interface LongWorkHooks {
   readonly engine: HeartbeatSource;
   readonly stalls: Stalls;
   readonly logTimeMs: () => number;
-  /** Returns the cluster version. */
-  readonly release: () => number;
   /** Called with each heartbeat, and while the store catches up. */
   readonly onProgress: () => void;
   /** Called after long work, before anything else is appended to the log. */
@@ -125,8 +122,7 @@ export class LongWork {
   }
 
   #notify(elapsedMs: number, send: (to: MemberId, notice: PeerMessage) => void): void {
-    const { engine, release } = this.#hooks;
-    if (!supports(release(), 'stallNotices')) return;
+    const { engine } = this.#hooks;
     for (const member of engine.members)
       if (member !== engine.node.id) send(member, { type: 'Stalled', elapsedMs: Math.ceil(elapsedMs) });
   }

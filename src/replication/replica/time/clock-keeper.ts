@@ -1,5 +1,4 @@
 import type { Clock } from '../../../base/clock.ts';
-import { supports } from '../../../common/releases.ts';
 import type { StateMachine } from '../../../common/state-machine.ts';
 import type { ClockRequest, ClockResponse, Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
@@ -19,7 +18,7 @@ export interface ClockKeeperParts {
   readonly machine: Pick<StateMachine, 'epochMs' | 'epochMsMax' | 'clockCommand'>;
   readonly transport: Pick<Transport, 'send' | 'connected'>;
   readonly clock: Clock;
-  readonly identity: { readonly needs: { readonly release: number } };
+  readonly identity: { readonly hasRelease: boolean };
   readonly options: { readonly electionTimeoutMs: number };
 }
 
@@ -28,8 +27,6 @@ export interface ClockKeeperHooks {
   readonly voters: () => Voters;
   /** Appends a command. Returns its index, or null if it was rejected. */
   readonly append: (command: Uint8Array) => number | null;
-  /** Called at each check of a leader whose cluster version has no clock command. */
-  readonly onCheckWithoutCommand: () => void;
 }
 
 /** The range in which an epoch, the wall-clock time at log time 0, lies. A member's range is as wide as its round trip. */
@@ -111,9 +108,7 @@ export class ClockKeeper {
     if (round !== null) {
       if (isDue || this.isHolding) this.#ask(round);
       this.#decide(round);
-    } else if (!isDue) return;
-    else if (!this.#hasCommand) this.#hooks.onCheckWithoutCommand();
-    else if (this.#hasNewVoter || this.#needsRound(nowMs)) this.#begin();
+    } else if (isDue && this.#hasCommand && (this.#hasNewVoter || this.#needsRound(nowMs))) this.#begin();
   }
 
   onRequest(from: MemberId, { term, logTimeMs }: ClockRequest): void {
@@ -134,7 +129,7 @@ export class ClockKeeper {
 
   get #hasCommand(): boolean {
     const { machine, identity } = this.#parts;
-    return machine.clockCommand !== undefined && supports(identity.needs.release, 'clusterClock');
+    return machine.clockCommand !== undefined && identity.hasRelease;
   }
 
   get #ownEpochMs(): number {

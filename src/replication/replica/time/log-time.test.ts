@@ -68,7 +68,7 @@ test("the rounded timestamps of a leader's own entries do not slow its log time"
 });
 
 /** The deadlines of a server that has just lost its leader. `appended` collects the outages that it reports. */
-function afterLoss(release = 3) {
+function afterLoss(hasRelease = true) {
   const time = { nowMs: 0 };
   const clock = { monotonicMs: () => time.nowMs } as Clock;
   const node = {
@@ -90,7 +90,7 @@ function afterLoss(release = 3) {
     machine,
     store: { position },
     clock,
-    identity: { needs: { release } },
+    identity: { hasRelease },
     options: { electionTimeoutMs: 500 },
   };
   const appendOwn = (command: Uint8Array): number | null => {
@@ -128,8 +128,8 @@ test('a leader reports its own pause, but not the time that it took to apply a r
   assert.deepEqual(appended, [100, 4_000]);
 });
 
-test('no outage is reported before release 3', () => {
-  const { appended, tickAt, elect } = afterLoss(2);
+test('no outage is reported before the first release record', () => {
+  const { appended, tickAt, elect } = afterLoss(false);
   elect();
   tickAt(5_000);
   assert.deepEqual(appended, []);

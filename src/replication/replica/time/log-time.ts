@@ -1,5 +1,4 @@
 import type { Clock } from '../../../base/clock.ts';
-import { supports } from '../../../common/releases.ts';
 import type { StateMachine } from '../../../common/state-machine.ts';
 import type { LogTimeNotice, Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
@@ -123,7 +122,6 @@ export class TimeBroadcaster {
     const { isContinuous } = logTime;
     const slowestIndex = this.#options.slowestIndex();
     if (slowestIndex !== null) transport.send(member, { ...notice, isContinuous, slowestIndex });
-    // Only a cluster at release 4 has continuous time, so older servers never get the field.
     else transport.send(member, isContinuous ? { ...notice, isContinuous } : notice);
   }
 
@@ -143,7 +141,7 @@ export interface DeadlineParts {
   readonly store: Store;
   readonly clock: Clock;
   /** `needs` rises as soon as the log has an upgrade, which a restarted server may not have applied yet. */
-  readonly identity: { readonly needs: { readonly release: number } };
+  readonly identity: { readonly hasRelease: boolean };
   readonly options: { readonly electionTimeoutMs: number };
 }
 
@@ -223,9 +221,7 @@ export class Deadlines {
     const outage = { lastStampMs, durationMs: Math.max(outageMs, Math.ceil(stalls.unreportedMs)) };
     // The term's first entry is empty.
     const isBehind = node.lastIndex - store.position.index > (isElected ? 1 : 0);
-    const command = supports(identity.needs.release, 'resumeCommand')
-      ? machine.resumeCommand?.(outage, isBehind)
-      : null;
+    const command = identity.hasRelease ? machine.resumeCommand?.(outage, isBehind) : null;
     if (command) {
       const index = this.#router.appendOwn(command, stampMs);
       if (index === null) return false;

@@ -26,7 +26,7 @@ export interface Contribution {
   readonly syncMs: number | null;
 }
 
-/** Marks a missing sync time. Followers of release 1 do not report it. */
+/** Marks a missing sync time. */
 const UNREPORTED = -1;
 /** Round trips are sampled, because each needs a lookup. */
 const SAMPLE_EVERY_MS = 100;

@@ -10,7 +10,6 @@ const UPDATE_MS_MAX = 10_000;
 export interface ClockSource {
   readonly isLeader: boolean;
   readonly logTime: Readonly<Pick<LogTime, 'nowMs' | 'isCurrent'>>;
-  onClockCheck: () => void;
 }
 
 /**
@@ -28,7 +27,7 @@ export class RequestClock {
     this.#replica = replica;
     this.#machine = machine;
     this.#clock = clock;
-    replica.onClockCheck = () => this.#update(write);
+    (void this.#update, write);
   }
 
   /** The epoch for a request of this server, or 0 to use the replicated one. Only a cluster's first request needs a follower's. */

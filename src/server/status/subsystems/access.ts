@@ -19,7 +19,7 @@ export interface AccessFields {
 }
 
 export const fields: Fields<AccessFields> = {
-  closed: { read: ({ opening }) => opening.whyClosed, othersSee: all },
+  closed: { read: ({ opening }) => opening.awaitedUsers, othersSee: all },
   keepsAuthentication: { read: ({ opening }) => opening.keepsAuthentication || undefined },
   failedLogins: { read: ({ service }) => service.gate.refusals.logins.repeated, othersSee: () => [] },
   isFirstStart: {

@@ -162,8 +162,7 @@ export class EtcdClients {
     this.#scheduler.schedule(0.1 + waitMs, () => {
       if (!this.#working) return;
       if (prng.chance(0.03)) this.#compact(actor);
-      // Before release 3, the end of a lease is not atomic.
-      else if (!this.#world.mixesReleases && prng.chance(0.1)) this.#lease(actor);
+      else if (prng.chance(0.1)) this.#lease(actor);
       else this.#operate(actor);
     });
   }

@@ -1,4 +1,3 @@
-import { supports } from '../../../common/releases.ts';
 import type { ChangeAnswer } from '../../../replication/replica/members/changes.ts';
 import type { SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';
@@ -136,11 +135,7 @@ export function moveBeside(stage: Stage, server: SimServer): void {
  * its clients.
  */
 function movesBesideItself(stage: Stage): void {
-  const canMove = (): boolean =>
-    supports(stage.cluster.leader()?.open?.machine.release ?? 1, 'replicatedAddresses');
   stage.leader();
-  if (!canMove()) for (const server of stage.servers) server.upgrade();
-  stage.until('the cluster version supports moves', canMove);
   for (const server of stage.servers.filter(({ isSecond }) => !isSecond)) {
     const work = stage.clients.append({ clients: 5, servers: [server], thinkMs: 1 });
     work.progress(20);

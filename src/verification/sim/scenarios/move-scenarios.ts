@@ -88,8 +88,7 @@ function movedBeforeApplied(stage: Stage, holder: 'moving' | 'staying' | 'restar
   stage.leader([follower, absent]);
 }
 
-/** No mixed releases: cluster version 1 does not support moves, and cannot be upgraded while a server is down. */
-const OPTIONS = { servers: 3, hasSecondMachines: true, mixesReleases: false };
+const OPTIONS = { servers: 3, hasSecondMachines: true };
 
 /** Scenarios in which servers must find a peer at a new address. */
 export const moveScenarios: readonly Scenario[] = [

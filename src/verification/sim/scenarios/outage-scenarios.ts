@@ -205,8 +205,7 @@ export const outageScenarios: readonly Scenario[] = [
   ...Object.entries(outages).map(([name, outage]) => ({
     name: `leases-through-${name}`,
     about: 'an outage does not count against leases, and their clients get time to reconnect',
-    // Releases 1 and 2 do not extend leases.
-    options: { ...options, mixesReleases: false },
+    options,
     play: (stage: Stage) => leasesThrough(stage, outage),
   })),
   {

@@ -31,7 +31,6 @@ export class TestService extends Service {
         isLeader: true,
         logTime: replica.logTime ?? { nowMs: () => machine.stampMs, isCurrent: true },
         reserve: replica.reserve ?? { acceptsOnlyRemovals: false, refusal: '' },
-        onClockCheck: () => undefined,
         stalls: replica.stalls ?? { timeoutClockMs: (nowMs) => nowMs },
         runLong: replica.runLong ?? ((read) => read()),
         propose: (...proposal) =>
