@@ -122,6 +122,7 @@ test('a foreign protocol, an unsupported version and a refusal give distinct err
     [Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'), 'PROTOCOL', /a frame of \d+ bytes/],
     [packFrame(['no']), 'PROTOCOL', /the peer is not kvraft/],
     [packFrame([MAGIC, 9, 'welcome']), 'PROTOCOL', /version 9/],
+    [encodeRefusal('busy', 2), 'UNREACHABLE', /handshake rejected: busy/],
     [encodeRefusal('busy'), 'UNREACHABLE', /handshake rejected: busy/],
   ];
   for (const [bytes, code, message] of cases) {

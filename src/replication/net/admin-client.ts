@@ -1,7 +1,6 @@
 import { isIP } from 'node:net';
 import { decoded, invalid, KvraftError } from '../../common/errors.ts';
 import { FRAME_HEADER_BYTES, packFrame } from '../../common/frame.ts';
-import { FIRST_VERSION, type SpokenVersion } from './handshake.ts';
 import { Introduction } from './introduction.ts';
 import { unpack } from '../../common/msgpack.ts';
 import { timerDelay } from '../../base/node-clock.ts';
@@ -29,14 +28,10 @@ export async function askAdmin(address: AdminAddress, request: unknown): Promise
     throw invalid('the request is too large');
   }
   if (address.network !== undefined) return address.network(address, request, address.timeoutMs);
-  const response = await ask(address, frame);
-  return response === CALL_AGAIN ? ask(address, frame, FIRST_VERSION) : response;
+  return ask(address, frame);
 }
 
-/** The request was not sent, because the server is of release 1 and needs a retry with the first protocol version. */
-const CALL_AGAIN = Symbol('call again');
-
-function ask(address: AdminAddress, request: Buffer, version?: SpokenVersion): Promise<unknown> {
+function ask(address: AdminAddress, request: Buffer): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const name = `the server at ${addressText(address)}`;
     let introduction: Introduction;
@@ -57,10 +52,10 @@ function ask(address: AdminAddress, request: Buffer, version?: SpokenVersion): P
     const onAnswer = (payload: Buffer): void => {
       const answer = introduction.onFrame(payload);
       if (answer === null) return;
-      if (answer.kind === 'call-again') return end(CALL_AGAIN);
       if (answer.kind === 'refused') return refuse('UNREACHABLE', `handshake rejected: ${answer.reason}`);
       if (answer.kind === 'unfit') return refuse('PROTOCOL', answer.reason);
-      if (answer.kind !== 'welcome') return refuse('PROTOCOL', 'unexpected handshake response');
+      if (answer.kind !== 'welcome' && answer.kind !== 'short-welcome')
+        return refuse('PROTOCOL', 'unexpected handshake response');
       asked = true;
       socket.frameBytesMax = netLimits.adminResponseBytesMax;
       socket.send(request);
@@ -78,7 +73,7 @@ function ask(address: AdminAddress, request: Buffer, version?: SpokenVersion): P
       },
     });
     connection.once('connect', () => {
-      introduction = new Introduction(socket, { kind: 'admin' }, address.secret ?? null, version);
+      introduction = new Introduction(socket, { kind: 'admin' }, address.secret ?? null);
     });
     address.impatience?.(connection, (reason) => {
       reject(reason);

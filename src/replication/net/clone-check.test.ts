@@ -1,13 +1,10 @@
 import assert from 'node:assert/strict';
-import { Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { EMPTY_FRAME } from '../../common/frame.ts';
-import { releaseOf } from '../../common/releases.ts';
 import { secretKey } from './cluster-secret.ts';
 import { encodeProcess, encodeRefusal, encodeWelcome, PROTOCOL_VERSION } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
 import { FrameSender } from './tcp-frame-sender.ts';
-import type { PeerIdentity } from './transport.ts';
 import {
   establishedCount,
   heartbeat,
@@ -21,23 +18,19 @@ import {
 } from '#test/support/replication/net/transport.js';
 
 const options = { timeout: 60_000 };
-const current = (serverId: number): PeerIdentity => ({
-  ...identityOf(serverId),
-  release: releaseOf('processIds'),
-});
 const secret = { current: () => [secretKey('secret')], isRequired: true };
 
 /** Starts server 0. `startOne` starts a process of server 1, which dials it. Each process has its own clock. */
 async function setUp(t: TestContext, more: object = {}) {
   const clock = new ManualClock();
-  const judge = await startServer(t, { serverId: 0, clock, identity: current(0), ...more });
-  const startOne = (identity = current(1), own = new ManualClock()) =>
+  const judge = await startServer(t, { serverId: 0, clock, ...more });
+  const startOne = (identity = identityOf(1), own = new ManualClock()) =>
     startServer(t, { serverId: 1, clock: own, identity, ...more }, [[0, judge.address]]);
   return { clock, judge, startOne };
 }
 
 for (const [name, incarnation, isClone] of [
-  ['a clone', current(1).incarnation, true],
+  ['a clone', identityOf(1).incarnation, true],
   ['a second server with the same id', 'f'.repeat(16), undefined],
 ] as const) {
   test(`${name} is refused and reported, and the original keeps its connections`, options, async (t) => {
@@ -45,7 +38,7 @@ for (const [name, incarnation, isClone] of [
     const original = await startOne();
     judge.transport.setPeers(new Map([[1, [original.address]]]));
     await until(() => judge.transport.connected(1) && original.transport.connected(0));
-    const second = await startOne({ ...current(1), incarnation });
+    const second = await startOne({ ...identityOf(1), incarnation });
     await until(() => second.warnings.length + second.connections.length > 0);
     assert.deepEqual([second.connections, second.identity().isClone], [[], isClone]);
     original.send(0, heartbeat(1, 0, 7));
@@ -64,9 +57,9 @@ test('a clone that connects first is refused once the original is reached', opti
   const { judge, startOne } = await setUp(t);
   judge.transport.setPeers(new Map([[1, []]]));
   const clock = new ManualClock();
-  const clone = await startOne(current(1), clock);
+  const clone = await startOne(identityOf(1), clock);
   await until(() => establishedCount(clone) === 3);
-  const original = await startServer(t, { serverId: 1, clock, identity: current(1) });
+  const original = await startServer(t, { serverId: 1, clock });
   original.transport.setPeers(new Map([[0, []]]));
   judge.transport.setPeers(new Map([[1, [original.address]]]));
   await until(() => clone.disconnections.length > 0);
@@ -80,7 +73,10 @@ for (const ending of ['is reset', 'times out']) {
     const { mock } = t.mock.method(FrameSender.prototype, 'confirm');
     const dead = await listenRaw(t, ({ socket }) => {
       if (establishedCount(judge) === 3) return;
-      const frames = [encodeProcess({ id: 'd'.repeat(16), pid: 1 }, current(1)), encodeWelcome(current(1))];
+      const frames = [
+        encodeProcess({ id: 'd'.repeat(16), pid: 1 }, identityOf(1)),
+        encodeWelcome(identityOf(1)),
+      ];
       socket.once('data', () => socket.write(Buffer.concat(frames)));
     });
     judge.transport.setPeers(new Map([[1, [dead.address]]]));
@@ -107,32 +103,18 @@ for (const ending of ['is reset', 'times out']) {
 
 test('a known clone is refused while its original is down, and refuses callers', options, async (t) => {
   const { judge, startOne } = await setUp(t);
-  const clone = await startOne({ ...current(1), isClone: true });
+  const clone = await startOne({ ...identityOf(1), isClone: true });
   judge.transport.setPeers(new Map([[1, [clone.address]]]));
   await until(() => judge.warnings.length === 2 && clone.warnings.length === 2);
   assert.deepEqual([judge.connections, clone.connections], [[], []]);
   assert.equal(judge.transport.refusedClones[0]?.original, null);
 });
 
-test('a known clone stops dialing an older build', options, async (t) => {
-  const older = await listenRaw(t, ({ socket }) =>
-    socket.once('data', () => socket.write(encodeWelcome(identityOf(0)))),
-  );
-  const clock = new ManualClock();
-  await startServer(t, { serverId: 1, clock, identity: { ...current(1), isClone: true } }, [
-    [0, older.address],
-  ]);
-  await until(() => older.connections.filter(({ closed }) => closed).length === 2);
-  const { mock } = t.mock.method(Socket.prototype, 'connect');
-  clock.advance(netLimits.reconnectMsMax);
-  assert.equal(mock.callCount(), 0);
-});
-
 test('a peer without the secret cannot mark a server as a clone', options, async (t) => {
   const stranger = await listenRaw(t, ({ socket }) =>
     socket.write(encodeRefusal('no', PROTOCOL_VERSION, 'cloned')),
   );
-  const server = await startServer(t, { serverId: 1, clock: new ManualClock(), identity: current(1) }, [
+  const server = await startServer(t, { serverId: 1, clock: new ManualClock() }, [
     [0, { ...stranger.address, secret }],
   ]);
   await until(() => server.warnings.length > 0);

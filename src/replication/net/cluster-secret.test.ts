@@ -13,14 +13,7 @@ import {
   type SecretKey,
   type Seals,
 } from './cluster-secret.ts';
-import {
-  decodeAnswer,
-  encodeChallenge,
-  encodeHello,
-  encodeWelcome,
-  FIRST_VERSION,
-  MAGIC,
-} from './handshake.ts';
+import { decodeAnswer, encodeChallenge, encodeHello, encodeRefusal } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
 import { MessageEncoder } from './peer-codec.ts';
 import type { OnAdmin } from './tcp-incoming.ts';
@@ -32,6 +25,7 @@ import {
   listenRaw,
   ManualClock,
   orderOf,
+  processFrameOf,
   RawPeer,
   establishedCount,
   startServer,
@@ -103,7 +97,7 @@ for (const [what, secrets] of Object.entries({
 })) {
   test(`servers can communicate with ${what}`, options, async (t) => {
     const [a, b] = await startPair(t, secrets);
-    await until(() => establishedCount(a) === 2 && establishedCount(b) === 2);
+    await until(() => establishedCount(a) === 3 && establishedCount(b) === 3);
     for (const round of [1, 2, 3]) {
       a.send(
         b.member,
@@ -121,7 +115,7 @@ for (const [what, secrets] of Object.entries({
 test('heartbeats work on authenticated connections', options, async (t) => {
   const clock = new ManualClock();
   const [a, b] = await startPair(t, [required(OLD), required(OLD)], clock);
-  await until(() => establishedCount(a) === 2 && establishedCount(b) === 2);
+  await until(() => establishedCount(a) === 3 && establishedCount(b) === 3);
   const { counters } = b.transport;
   const enough = counters.bytesReceived + 10 * EMPTY_FRAME.length;
   // The next heartbeat is sent only after the previous reply, which takes a few event-loop iterations.
@@ -176,12 +170,11 @@ test(
     const spoken = Buffer.concat(messages.flatMap((message) => new MessageEncoder().encode(message)));
     const hellos = [
       encodeHello(greeting),
-      encodeHello(greeting, FIRST_VERSION),
-      encodeHello({ ...greeting, kind: 'bulk' }, undefined, offerOf([NEW])),
+      encodeHello({ ...greeting, kind: 'bulk' }, offerOf([NEW])),
       // This peer knows the name of the key, but not the key itself.
-      encodeHello(greeting, undefined, offerOf([{ ...NEW, name: OLD.name }])),
+      encodeHello(greeting, offerOf([{ ...NEW, name: OLD.name }])),
       encodeHello({ kind: 'admin' }),
-      encodeHello({ kind: 'admin' }, 3, offerOf([{ ...NEW, name: OLD.name }])),
+      encodeHello({ kind: 'admin' }, offerOf([{ ...NEW, name: OLD.name }])),
     ];
     for (const hello of hellos) {
       const peer = await RawPeer.dial(t, server.address);
@@ -193,7 +186,7 @@ test(
   },
 );
 
-const ownHello = (): Buffer => encodeHello(greeting, undefined, offerOf([OLD]));
+const ownHello = (): Buffer => encodeHello(greeting, offerOf([OLD]));
 
 /** Sends a hello on a raw socket. The returned seals are derived as if the connection had started with `said`. */
 async function greet(
@@ -212,6 +205,10 @@ async function greet(
 
 const sealed = (seal: FrameSeal, frame: Buffer): Buffer => Buffer.concat([frame, seal.next([frame])]);
 
+/** The proof and the process, which complete the handshake of server 1. */
+const lastFrames = ({ caller }: Seals): Buffer =>
+  Buffer.concat([EMPTY_FRAME, processFrameOf(identityOf(1))].map((frame) => sealed(caller, frame)));
+
 test(
   'the identity claimed by an unauthenticated peer is ignored and displaces no connection',
   options,
@@ -223,8 +220,8 @@ test(
       return null;
     };
     const member = await greet(t, server);
-    member.peer.socket.write(sealed(member.seals.caller, EMPTY_FRAME));
-    await until(() => member.peer.payloads.length === 2);
+    member.peer.socket.write(lastFrames(member.seals));
+    await until(() => member.peer.payloads.length === 3);
     const stranger = await greet(t, server);
     stranger.peer.socket.write(Buffer.concat([EMPTY_FRAME, Buffer.alloc(16)]));
     await until(() => stranger.peer.closed);
@@ -248,13 +245,13 @@ test('a replayed handshake is rejected', options, async (t) => {
 test('a proof is bound to the caller, the callee and the direction', options, async (t) => {
   const { server } = await startLone(t);
   const offer = offerOf([OLD]);
-  const hello = encodeHello(greeting, undefined, offer);
+  const hello = encodeHello(greeting, offer);
   const others = [
     { ...greeting, identity: identityOf(1, 1) },
     { ...greeting, identity: { ...identityOf(1), clusterId: 'f'.repeat(32) } },
     { ...greeting, expectServer: 2 },
     { ...greeting, kind: 'bulk' as const },
-  ].map((other) => encodeHello(other, undefined, offer));
+  ].map((other) => encodeHello(other, offer));
   for (const said of [...others, hello]) {
     const { peer, seals } = await greet(t, server, hello, said);
     peer.socket.write(sealed(said === hello ? seals.called : seals.caller, EMPTY_FRAME));
@@ -297,7 +294,7 @@ test('modified, repeated, omitted or injected frames close the connection', opti
   for (const spoil of spoilt) {
     server.received.length = 0;
     const { peer, seals } = await greet(t, server);
-    peer.socket.write(sealed(seals.caller, EMPTY_FRAME));
+    peer.socket.write(lastFrames(seals));
     const [first, second, third] = [1, 2, 3].map((round) => sealed(seals.caller, beat(round)));
     // Pad the input, because a frame without a seal looks incomplete and the server would wait for more.
     peer.socket.write(Buffer.concat([...spoil(first!, second!, third!), Buffer.alloc(16)]));
@@ -347,31 +344,24 @@ test('the admin client and the server authenticate each other with the secret', 
 });
 
 test(
-  'a release 1 server is redialed without the secret, unless the secret is required',
+  'an admin client does not retry without its secret at a server that is too old for one',
   options,
   async (t) => {
-    // A release 1 server refuses any other protocol version, and sends the refusal in its own version.
-    const old = await listenRaw(t, (incoming) => {
-      incoming.socket.once('data', (chunk: Buffer) => {
-        const isKnown = chunk.equals(encodeHello({ kind: 'admin' }));
-        if (!isKnown)
-          return void incoming.socket.end(
-            packFrame([MAGIC, FIRST_VERSION, 'refused', 'it speaks version 3']),
-          );
-        incoming.socket.write(encodeWelcome(identityOf(0), FIRST_VERSION));
-        void until(() => incoming.payloads.length === 2).then(() => incoming.socket.end(packFrame('well')));
-      });
-    });
-    const ask = (secret: ClusterSecret): Promise<unknown> =>
-      askAdmin({ ...old.address, secret, timeoutMs: 15_000 }, 'how are you');
-    assert.equal(await ask(accepted(OLD)), 'well');
-    await assert.rejects(ask(required(OLD)), { message: /does not have the required cluster secret/ });
+    const old = await listenRaw(t, ({ socket }) => socket.write(encodeRefusal('it speaks version 3', 2)));
+    await assert.rejects(
+      askAdmin({ ...old.address, secret: accepted(OLD), timeoutMs: 15_000 }, 'how are you'),
+      {
+        code: 'PROTOCOL',
+        message: /too old: upgrade it to 0\.6\.0 or later/,
+      },
+    );
+    assert.equal(old.connections.length, 1);
   },
 );
 
 test('the secret is never sent, and hellos and seals never repeat', options, async () => {
   const text = 'the old secret of this cluster, long enough';
-  const [first, second] = [1, 2].map(() => encodeHello(greeting, undefined, offerOf([secretKey(text)])));
+  const [first, second] = [1, 2].map(() => encodeHello(greeting, offerOf([secretKey(text)])));
   assert.ok(!first!.includes(text));
   assert.notDeepEqual(first, second);
   const challenge = encodeChallenge(OLD.name, Buffer.alloc(32));

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { KvraftError } from '../../common/errors.ts';
 import { memberId } from '../raft/types.ts';
-import { RELEASE_1 } from '../../common/releases.ts';
+import { needFor, OLDEST_RELEASE } from '../../common/releases.ts';
 import { FRAME_HEADER_BYTES } from '../../common/frame.ts';
 import { NO_OFFER, type SecretOffer } from './cluster-secret.ts';
 import {
@@ -13,13 +13,14 @@ import {
   encodeHello,
   startsHello,
   encodeRefusal,
+  encodeShortWelcome,
   encodeWelcome,
-  FIRST_VERSION,
   MAGIC,
   otherVersionReason,
   PROTOCOL_VERSION,
   refusalOfHello,
   refusalOfWelcome,
+  SHORT_VERSION,
   type Admission,
   type PeerHello,
 } from './handshake.ts';
@@ -34,12 +35,11 @@ const identityOf = (serverId: number, clusterId = CLUSTER): PeerIdentity => ({
   clusterId,
   member: memberId(serverId, 1),
   incarnation: '00112233445566aa',
-  release: 2,
-  needs: { release: 2, version: '0.2.0' },
+  release: OLDEST_RELEASE,
+  needs: needFor(OLDEST_RELEASE),
 });
 
 const hello: PeerHello = {
-  version: PROTOCOL_VERSION,
   kind: 'control',
   identity: identityOf(2),
   expectServer: 1,
@@ -58,38 +58,34 @@ const isProtocolError = (error: unknown): boolean =>
 
 test('hellos survive an encoding round trip', () => {
   const founding = { ...hello, kind: 'bulk', identity: identityOf(2, '') } as const;
-  for (const each of [hello, founding, { kind: 'admin', version: FIRST_VERSION, offer: NO_OFFER }] as const) {
+  for (const each of [hello, founding, { kind: 'admin', offer: null }] as const) {
     assert.deepEqual(decodeHello(payloadOf(encodeHello(each))), each);
   }
   const offer: SecretOffer = { keys: ['00112233445566aa', 'ffeeddccbbaa9988'], nonce: Buffer.alloc(32, 7) };
   for (const each of [hello, { kind: 'admin' }] as const) {
-    const said = decodeHello(payloadOf(encodeHello(each, PROTOCOL_VERSION, offer)));
-    assert.deepEqual(said, { ...each, version: PROTOCOL_VERSION, offer });
+    const said = decodeHello(payloadOf(encodeHello(each, offer)));
+    assert.deepEqual(said, { ...each, offer });
   }
 });
 
-test('the first protocol version has no release field and implies release 1', () => {
-  const identity = { ...identityOf(2), release: 1, needs: RELEASE_1 };
-  const said = decodeHello(payloadOf(encodeHello(hello, FIRST_VERSION)));
-  assert.deepEqual(said, { ...hello, version: FIRST_VERSION, identity });
-  const answer = decodeAnswer(payloadOf(encodeWelcome(identityOf(2), FIRST_VERSION)));
-  assert.deepEqual(answer, { kind: 'welcome', identity, version: FIRST_VERSION });
+test('an admin connection without a secret has the short handshake that version 0.6.0 sends and expects', () => {
+  assert.deepEqual(unpack(payloadOf(encodeHello({ kind: 'admin' }))), [MAGIC, 2, 'admin']);
+  const { clusterId, member, incarnation } = identityOf(2);
+  const welcome = payloadOf(encodeShortWelcome(identityOf(2)));
+  assert.deepEqual(unpack(welcome), [MAGIC, 2, 'welcome', clusterId, member, incarnation]);
+  assert.deepEqual(decodeAnswer(welcome), { kind: 'short-welcome' });
 });
 
-test('a draft number travels in the release field, so the identity has the fields that version 0.2.0 expects', () => {
-  const identity = { ...identityOf(1), release: 3, draft: 5 };
+test('a draft number travels in the release field', () => {
+  const identity = { ...identityOf(1), release: 7, draft: 5, needs: { release: 6, version: '0.6.0' } };
   const payload = payloadOf(encodeWelcome(identity));
-  assert.deepEqual(decodeAnswer(payload), { kind: 'welcome', identity, version: PROTOCOL_VERSION });
-  assert.deepEqual((unpack(payload) as unknown[]).slice(6), [0x5_0003, 2, '0.2.0', null]);
+  assert.deepEqual(decodeAnswer(payload), { kind: 'welcome', identity });
+  assert.deepEqual((unpack(payload) as unknown[]).slice(6), [0x5_0007, 6, '0.6.0', null]);
 });
 
 test('handshake responses survive an encoding round trip', () => {
   const identity = identityOf(1);
-  assert.deepEqual(decodeAnswer(payloadOf(encodeWelcome(identity))), {
-    kind: 'welcome',
-    identity,
-    version: PROTOCOL_VERSION,
-  });
+  assert.deepEqual(decodeAnswer(payloadOf(encodeWelcome(identity))), { kind: 'welcome', identity });
   assert.deepEqual(decodeAnswer(payloadOf(encodeRefusal('no'))), {
     kind: 'refused',
     reason: 'no',
@@ -97,7 +93,7 @@ test('handshake responses survive an encoding round trip', () => {
   });
   const key = '00112233445566aa';
   const challenge = decodeAnswer(payloadOf(encodeChallenge(key, Buffer.alloc(32))));
-  assert.deepEqual(challenge, { kind: 'challenge', key, version: PROTOCOL_VERSION });
+  assert.deepEqual(challenge, { kind: 'challenge', key });
 });
 
 test('a hello of an unknown version is recognized regardless of its other fields', () => {
@@ -106,7 +102,7 @@ test('a hello of an unknown version is recognized regardless of its other fields
   assert.deepEqual(decodeAnswer(other), { kind: 'other-version', version: 7 });
   assert.match(
     otherVersionReason(7),
-    /version 7, but only versions 2 to 3 are supported: run the same version of kvraft on all servers/,
+    /version 7, but this build uses version 3: run the same version of kvraft on all servers/,
   );
 });
 
@@ -138,11 +134,11 @@ test('a malformed hello throws a protocol error', () => {
     [MAGIC, PROTOCOL_VERSION, 'admin', [], nonce],
     [MAGIC, PROTOCOL_VERSION, 'admin', ['short'], nonce],
     [MAGIC, PROTOCOL_VERSION, 'admin', [name], nonce, 1],
-    [MAGIC, FIRST_VERSION, 'admin', [name], nonce],
+    [MAGIC, SHORT_VERSION, 'admin', [name], nonce],
     [MAGIC, PROTOCOL_VERSION, 'control'],
     [MAGIC, PROTOCOL_VERSION, 'control', clusterId, member, incarnation, 1],
     [MAGIC, PROTOCOL_VERSION, 'control', clusterId, member, incarnation, ...releases, 1, ...none, 1],
-    [MAGIC, FIRST_VERSION, 'control', clusterId, member, incarnation, 2, 1],
+    [MAGIC, SHORT_VERSION, 'control', clusterId, member],
     [MAGIC, PROTOCOL_VERSION, 'control', 'abc', member, incarnation, ...releases, 1, ...none],
     [
       MAGIC,

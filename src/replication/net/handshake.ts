@@ -1,4 +1,4 @@
-import { serverOf } from '../raft/types.ts';
+import { serverOf, type MemberId } from '../raft/types.ts';
 import {
   channels,
   type Channel,
@@ -7,7 +7,7 @@ import {
   type TransportHandler,
 } from './transport.ts';
 import { PeerFields } from './peer-fields.ts';
-import { RELEASE_1, supports } from '../../common/releases.ts';
+import { OLDEST_RELEASE, versionFor } from '../../common/releases.ts';
 import { FRAME_HEADER_BYTES, packFrame } from '../../common/frame.ts';
 import { unpack } from '../../common/msgpack.ts';
 import { KEY_NAME_CHARS, NONCE_BYTES, NO_OFFER, type SecretOffer } from './cluster-secret.ts';
@@ -17,13 +17,12 @@ import { protocolError } from '../../common/errors.ts';
 import { isEndpoints, type OwnAddress } from './server-address.ts';
 
 export const MAGIC = 'KVRP';
-/** The version that a caller tries first. If the server refuses it, the caller redials with the previous version. */
 export const PROTOCOL_VERSION = 3;
 /**
- * The protocol version of release 1, which has no cluster secret and no `release` in an identity. The CLI
- * uses it when it has no secret, because it must work with servers of any release.
+ * The version of an admin connection without a secret. Its hello has no offer, and its welcome has only the first three
+ * fields of an identity. Version 0.6.0 opens such connections for its commands, and to forward requests to the leader.
  */
-export const FIRST_VERSION = 2;
+export const SHORT_VERSION = 2;
 
 /** In every protocol version, a hello or response starts with the magic string, the version and the kind. */
 const KIND_CHARS_MAX = 16;
@@ -34,20 +33,10 @@ const HOST_CHARS_MAX = 255;
 const PORT_CHARS_MAX = 40;
 /** This many terms of a history always fit into a frame of the handshake. */
 const HISTORY_TERMS_MAX = 128;
-/**
- * The draft number travels in the high bits of an identity's release field. Version 0.2.0 rejects an identity with an
- * additional field, but treats any large release number as a newer release.
- */
+/** The draft number travels in the high bits of an identity's release field. */
 const DRAFT_FACTOR = 0x1_0000;
 
-/** A protocol version that this build supports. */
-export type SpokenVersion = typeof PROTOCOL_VERSION | typeof FIRST_VERSION;
-
-export const isSpoken = (version: number): version is SpokenVersion =>
-  version === PROTOCOL_VERSION || version === FIRST_VERSION;
-
 export interface PeerHello {
-  readonly version: SpokenVersion;
   readonly kind: Channel;
   readonly identity: PeerIdentity;
   /** The id of the server that the dialer expects to reach. */
@@ -58,14 +47,16 @@ export interface PeerHello {
 /** The hello of an admin client, such as the CLI. */
 export interface AdminHello {
   readonly kind: 'admin';
-  readonly version: SpokenVersion;
-  readonly offer: SecretOffer;
+  /** Null in `SHORT_VERSION`. */
+  readonly offer: SecretOffer | null;
 }
 
 /** The first frame of a connection, sent by the dialer. */
 export type Hello =
   | PeerHello
   | AdminHello
+  /** The hello of a server that has only `SHORT_VERSION`, and is too old to be a peer. */
+  | { readonly kind: 'outdated'; readonly member: MemberId }
   /** A hello of an unsupported protocol version, whose other fields cannot be decoded. */
   | { readonly kind: 'other-version'; readonly version: number };
 
@@ -75,7 +66,7 @@ export type HelloResponse =
    * Asks the caller to prove that it knows the named secret. All later frames are sealed; the first is empty
    * and serves as the proof.
    */
-  | { readonly kind: 'challenge'; readonly key: string; readonly version: SpokenVersion }
+  | { readonly kind: 'challenge'; readonly key: string }
   /** Names the callee's process, and asks the caller for the same. */
   | {
       readonly kind: 'process';
@@ -83,20 +74,24 @@ export type HelloResponse =
       readonly isClone: boolean;
       /** Absent unless both builds compare histories. */
       readonly history?: PeerHistory | null;
-      readonly version: SpokenVersion;
     }
-  | { readonly kind: 'cloned'; readonly reason: string; readonly version: SpokenVersion }
-  | { readonly kind: 'welcome'; readonly identity: PeerIdentity; readonly version: SpokenVersion }
-  /** `version` is the newest version that the callee supports. */
+  | { readonly kind: 'cloned'; readonly reason: string }
+  | { readonly kind: 'welcome'; readonly identity: PeerIdentity }
+  | { readonly kind: 'short-welcome' }
+  /** `version` is that of the hello, or else the newest that the callee supports. */
   | { readonly kind: 'refused'; readonly reason: string; readonly version: number }
   | { readonly kind: 'other-version'; readonly version: number };
 
-function identityFields(identity: PeerIdentity, version: SpokenVersion): unknown[] {
-  const { clusterId, member, incarnation, release, draft = 0, needs, place } = identity;
-  const fields = [clusterId, member, incarnation];
-  if (version === FIRST_VERSION) return fields;
+const shortIdentityFields = ({ clusterId, member, incarnation }: PeerIdentity): unknown[] => [
+  clusterId,
+  member,
+  incarnation,
+];
+
+function identityFields(identity: PeerIdentity): unknown[] {
+  const { release, draft = 0, needs, place } = identity;
   return [
-    ...fields,
+    ...shortIdentityFields(identity),
     draft * DRAFT_FACTOR + release,
     needs.release,
     needs.version,
@@ -126,9 +121,12 @@ function parseAddress(list: readonly unknown[]): OwnAddress {
   return place;
 }
 
-function parseIdentity(f: PeerFields, version: SpokenVersion): PeerIdentity {
-  const identity = { clusterId: f.hex(0, 32), member: f.member(), incarnation: f.hex(16) };
-  if (version === FIRST_VERSION) return { ...identity, release: 1, needs: RELEASE_1 };
+function parseShortIdentity(f: PeerFields): Pick<PeerIdentity, 'clusterId' | 'member' | 'incarnation'> {
+  return { clusterId: f.hex(0, 32), member: f.member(), incarnation: f.hex(16) };
+}
+
+function parseIdentity(f: PeerFields): PeerIdentity {
+  const identity = parseShortIdentity(f);
   const supported = f.uint();
   const [release, draft] = [supported % DRAFT_FACTOR, Math.floor(supported / DRAFT_FACTOR)];
   const needs = { release: f.uint(), version: f.text(VERSION_CHARS_MAX) };
@@ -136,28 +134,22 @@ function parseIdentity(f: PeerFields, version: SpokenVersion): PeerIdentity {
   return { ...identity, release, ...(draft !== 0 && { draft }), needs, ...(place !== null && { place }) };
 }
 
-const offerFields = ({ keys, nonce }: SecretOffer, version: SpokenVersion): unknown[] =>
-  version === FIRST_VERSION ? [] : [keys, nonce];
-
-function parseOffer(f: PeerFields, version: SpokenVersion): SecretOffer {
-  if (version === FIRST_VERSION) return NO_OFFER;
+function parseOffer(f: PeerFields): SecretOffer {
   const list = f.list();
   const names = new PeerFields(list, 'key names');
   const keys = list.map(() => names.hex(KEY_NAME_CHARS));
   return { keys, nonce: keys.length === 0 ? f.bytesOf(0) : f.bytesOf(NONCE_BYTES) };
 }
 
-/** The content of a hello, without the protocol version and the secret offer, which the dialer adds. */
-export type Greeting = Omit<PeerHello, 'version' | 'offer'> | { readonly kind: 'admin' };
+/** The content of a hello, without the secret offer, which the dialer adds. */
+export type Greeting = Omit<PeerHello, 'offer'> | { readonly kind: 'admin' };
 
-export function encodeHello(
-  greeting: Greeting,
-  version: SpokenVersion = greeting.kind === 'admin' ? FIRST_VERSION : PROTOCOL_VERSION,
-  offer = NO_OFFER,
-): Buffer {
-  const said =
-    greeting.kind === 'admin' ? [] : [...identityFields(greeting.identity, version), greeting.expectServer];
-  return packFrame([MAGIC, version, greeting.kind, ...said, ...offerFields(offer, version)]);
+/** `offer` is null if the caller has no secret. */
+export function encodeHello(greeting: Greeting, offer: SecretOffer | null = null): Buffer {
+  if (greeting.kind === 'admin' && offer === null) return packFrame([MAGIC, SHORT_VERSION, greeting.kind]);
+  const said = greeting.kind === 'admin' ? [] : [...identityFields(greeting.identity), greeting.expectServer];
+  const { keys, nonce } = offer ?? NO_OFFER;
+  return packFrame([MAGIC, PROTOCOL_VERSION, greeting.kind, ...said, keys, nonce]);
 }
 
 /** Whether a connection that starts with these bytes is one of the peer protocol. The magic string follows two MessagePack headers. */
@@ -170,7 +162,7 @@ export function encodeChallenge(key: string, nonce: Buffer): Buffer {
 
 /** Whether two builds name their processes. Different drafts do not, so that they get as far as refusing each other. */
 export const exchangeProcesses = (a: PeerIdentity, b: PeerIdentity): boolean =>
-  supports(Math.min(a.release, b.release), 'processIds') && (a.release !== b.release || a.draft === b.draft);
+  a.release !== b.release || a.draft === b.draft;
 
 /** Omit `history` for a peer that does not compare histories. */
 export function encodeProcess(
@@ -198,25 +190,21 @@ function parseHistory(list: readonly unknown[]): PeerHistory {
   return history;
 }
 
-function parseProcess(f: PeerFields, version: SpokenVersion): HelloResponse {
-  const answer = {
-    kind: 'process',
-    process: { id: f.hex(16), pid: f.uint() },
-    isClone: f.bool(),
-    version,
-  } as const;
+function parseProcess(f: PeerFields): HelloResponse {
+  const answer = { kind: 'process', process: { id: f.hex(16), pid: f.uint() }, isClone: f.bool() } as const;
   return f.hasMore ? { ...answer, history: f.optional(() => parseHistory(f.list())) } : answer;
 }
 
-/** `version` is the version of the hello being answered. */
-export function encodeWelcome(identity: PeerIdentity, version: SpokenVersion = PROTOCOL_VERSION): Buffer {
-  return packFrame([MAGIC, version, 'welcome', ...identityFields(identity, version)]);
-}
+export const encodeWelcome = (identity: PeerIdentity): Buffer =>
+  packFrame([MAGIC, PROTOCOL_VERSION, 'welcome', ...identityFields(identity)]);
 
-/** `version` is the version of the hello being answered, or the newest one if that version is unsupported. */
+export const encodeShortWelcome = (identity: PeerIdentity): Buffer =>
+  packFrame([MAGIC, SHORT_VERSION, 'welcome', ...shortIdentityFields(identity)]);
+
+/** `version` is `SHORT_VERSION` only for an admin hello of that version. */
 export function encodeRefusal(
   reason: string,
-  version: SpokenVersion = PROTOCOL_VERSION,
+  version = PROTOCOL_VERSION,
   kind: Rejection['kind'] = 'refused',
 ): Buffer {
   return packFrame([MAGIC, version, kind, reason.slice(0, netLimits.reasonCharsMax)]);
@@ -225,17 +213,17 @@ export function encodeRefusal(
 /** Throws `PROTOCOL` if the payload is not a kvraft hello. */
 export function decodeHello(payload: Buffer): Hello {
   const { fields, version, kind } = decodeHead(payload);
-  if (!isSpoken(version)) return { kind: 'other-version', version };
+  if (version !== PROTOCOL_VERSION && version !== SHORT_VERSION) return { kind: 'other-version', version };
   if (kind === 'admin') {
-    const offer = parseOffer(fields, version);
+    const offer = version === SHORT_VERSION ? null : parseOffer(fields);
     fields.end();
-    return { version, kind, offer };
+    return { kind, offer };
   }
   const channel = channels.find((channel) => channel === kind);
   if (channel === undefined) throw protocolError('unknown kind of hello');
-  const identity = parseIdentity(fields, version);
-  const expectServer = fields.uint();
-  const hello = { version, kind: channel, identity, expectServer, offer: parseOffer(fields, version) };
+  if (version === SHORT_VERSION) return { kind: 'outdated', member: parseShortIdentity(fields).member };
+  const identity = parseIdentity(fields);
+  const hello = { kind: channel, identity, expectServer: fields.uint(), offer: parseOffer(fields) };
   fields.end();
   return hello;
 }
@@ -247,13 +235,15 @@ export function decodeAnswer(payload: Buffer): HelloResponse {
   // Decode a refusal of any version, because it explains the problem.
   if (kind === 'refused') {
     answer = { kind, reason: printable(fields.text(netLimits.reasonCharsMax)), version };
-  } else if (!isSpoken(version)) return { kind: 'other-version', version };
-  else if (kind === 'welcome') answer = { kind, identity: parseIdentity(fields, version), version };
-  else if (kind === 'process') answer = parseProcess(fields, version);
-  else if (kind === 'cloned')
-    answer = { kind, reason: printable(fields.text(netLimits.reasonCharsMax)), version };
+  } else if (kind === 'welcome' && version === SHORT_VERSION) {
+    parseShortIdentity(fields);
+    answer = { kind: 'short-welcome' };
+  } else if (version !== PROTOCOL_VERSION) return { kind: 'other-version', version };
+  else if (kind === 'welcome') answer = { kind, identity: parseIdentity(fields) };
+  else if (kind === 'process') answer = parseProcess(fields);
+  else if (kind === 'cloned') answer = { kind, reason: printable(fields.text(netLimits.reasonCharsMax)) };
   else if (kind === 'challenge') {
-    answer = { kind, key: fields.hex(KEY_NAME_CHARS), version };
+    answer = { kind, key: fields.hex(KEY_NAME_CHARS) };
     fields.bytesOf(NONCE_BYTES);
   } else throw protocolError('unknown kind of handshake response');
   fields.end();
@@ -309,11 +299,16 @@ export function refusalOfWelcome(
       'check the addresses in both configurations'
     );
   }
-  return judge.admit(answer);
+  return isOutdated(answer) ? OUTDATED_REASON : judge.admit(answer);
 }
 
+export const isOutdated = ({ release }: PeerIdentity): boolean => release < OLDEST_RELEASE;
+
+/** Each message that includes this reason names the server. */
+export const OUTDATED_REASON = `its version of kvraft is too old: upgrade it to ${versionFor(OLDEST_RELEASE)} or later`;
+
 export const otherVersionReason = (version: number): string =>
-  `the peer uses protocol version ${version}, but only versions ${FIRST_VERSION} to ${PROTOCOL_VERSION} are supported: ` +
+  `the peer uses protocol version ${version}, but this build uses version ${PROTOCOL_VERSION}: ` +
   'run the same version of kvraft on all servers';
 
 function printable(text: string): string {

@@ -4,20 +4,18 @@ import { offerOf, sealsOf, type ClusterSecret, type SecretKey } from './cluster-
 import {
   decodeAnswer,
   encodeHello,
-  FIRST_VERSION,
   otherVersionReason,
+  OUTDATED_REASON,
   PROTOCOL_VERSION,
+  SHORT_VERSION,
   type HelloResponse,
   type Greeting,
-  type SpokenVersion,
 } from './handshake.ts';
 import type { FramedSocket } from './tcp-framed-socket.ts';
 
 /** The result of a handshake. Only a peer gets `process`, which it must answer, or `cloned`. */
 export type Outcome =
-  | Extract<HelloResponse, { readonly kind: 'welcome' | 'refused' | 'process' | 'cloned' }>
-  /** The peer does not support this protocol version. Redial with the first version. */
-  | { readonly kind: 'call-again' }
+  | Exclude<HelloResponse, { readonly kind: 'challenge' | 'other-version' }>
   /** This side rejects the peer. */
   | { readonly kind: 'unfit'; readonly reason: string };
 
@@ -29,21 +27,16 @@ export class Introduction {
   readonly #socket: FramedSocket;
   readonly #isRequired: boolean;
   readonly #keys: readonly SecretKey[];
-  readonly #version: SpokenVersion;
+  readonly #version: number;
   readonly #hello: Buffer;
 
   /** Sends the hello. */
-  constructor(
-    socket: FramedSocket,
-    greeting: Greeting,
-    secret: ClusterSecret | null,
-    version: SpokenVersion = greeting.kind === 'admin' && secret === null ? FIRST_VERSION : PROTOCOL_VERSION,
-  ) {
+  constructor(socket: FramedSocket, greeting: Greeting, secret: ClusterSecret | null) {
     this.#socket = socket;
     this.#isRequired = secret?.isRequired ?? false;
     this.#keys = secret?.current() ?? [];
-    this.#version = version;
-    const hello = encodeHello(greeting, version, offerOf(this.#keys));
+    this.#version = greeting.kind === 'admin' && secret === null ? SHORT_VERSION : PROTOCOL_VERSION;
+    const hello = encodeHello(greeting, secret && offerOf(this.#keys));
     this.#hello = hello.subarray(FRAME_HEADER_BYTES);
     socket.send(hello);
   }
@@ -58,10 +51,10 @@ export class Introduction {
       case 'process':
       case 'cloned':
       case 'welcome':
+      case 'short-welcome':
         return this.#isRequired && !this.#socket.isSealed ? { kind: 'unfit', reason: unproven } : answer;
       case 'refused':
-        if (answer.version >= this.#version) return answer;
-        return this.#isRequired ? { kind: 'unfit', reason: unproven } : { kind: 'call-again' };
+        return answer.version < this.#version ? { kind: 'unfit', reason: OUTDATED_REASON } : answer;
       case 'other-version':
         return { kind: 'unfit', reason: otherVersionReason(answer.version) };
     }

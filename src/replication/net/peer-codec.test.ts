@@ -130,7 +130,7 @@ test('a field of the wrong type or out of range is rejected, and the error names
   refused(raw(7, 1, 2, 3, 4, 5, 6, 7, [], [], []), /field 7 is not a list/);
 });
 
-test('an acknowledgement can omit the sync duration, as in release 1', () => {
+test('an acknowledgement can omit the sync duration, as version 0.6.0 does at cluster version 1', () => {
   const fields = { from: 1, to: 2, term: 3, success: true, index: 4, hintIndex: 0, hintTerm: 0 };
   const message: PeerMessage = { type: 'AppendEntriesResponse', ...fields };
   assert.deepEqual(payloadOf(message), raw(4, 1, 2, 3, true, 4, 0, 0));

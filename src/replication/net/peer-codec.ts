@@ -51,10 +51,7 @@ function parseIncarnation(value: unknown): Incarnation | null {
   return incarnation;
 }
 type SyncReport = Pick<AppendEntriesResponse, 'syncMs' | 'isWatched'>;
-/**
- * Optional trailing fields, omitted if a release 1 server may receive them. The sync duration is sent in
- * whole microseconds.
- */
+/** Optional trailing fields, which version 0.6.0 omits at cluster version 1. The sync duration is sent in whole microseconds. */
 const syncReportFields = ({ syncMs, isWatched = false }: SyncReport): unknown[] =>
   syncMs === undefined ? [] : [Math.round(syncMs * 1_000), ...(isWatched ? [true] : [])];
 const parseSyncReport = (f: PeerFields): SyncReport =>

@@ -5,7 +5,12 @@ import { KvraftError } from '../../common/errors.ts';
 import { CloneCheck } from './clone-check.ts';
 import { encodeHello } from './handshake.ts';
 import { Acceptor } from './tcp-acceptor.ts';
-import { contextOf, identityOf, ManualClock } from '#test/support/replication/net/transport.js';
+import {
+  contextOf,
+  identityOf,
+  ManualClock,
+  processFrameOf,
+} from '#test/support/replication/net/transport.js';
 
 /** Delivers a peer's hello to an acceptor whose handler throws `error`. Returns the exceptions that were caught. */
 function greet(error: Error): unknown[] {
@@ -27,8 +32,11 @@ function greet(error: Error): unknown[] {
     onPeer: () => assert.fail('the peer is not admitted'),
   });
   const socket = new Socket();
+  // A socket without a connection would close at the acceptor's first response.
+  socket.write = () => true;
   acceptor.onSocket(socket, true);
   socket.emit('data', encodeHello({ kind: 'control', identity: identityOf(1), expectServer: 0 }));
+  socket.emit('data', processFrameOf(identityOf(1)));
   assert.ok(socket.destroyed);
   return caught;
 }

@@ -11,15 +11,18 @@ import {
   encodeChallenge,
   encodeProcess,
   encodeRefusal,
+  encodeShortWelcome,
   encodeWelcome,
   exchangeProcesses,
+  isOutdated,
   otherVersionReason,
+  OUTDATED_REASON,
   PROTOCOL_VERSION,
   refusalOfHello,
   RENEWAL_FRAME,
+  SHORT_VERSION,
   type AdminHello,
   type PeerHello,
-  type SpokenVersion,
 } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
 import { FRAME_HEADER_BYTES } from '../../common/frame.ts';
@@ -61,7 +64,7 @@ interface IncomingConnection {
   /** Null unless the peer has named its process. */
   processId: string | null;
   /** The protocol version to respond in. */
-  version: SpokenVersion;
+  version: number;
   ticks: number;
   /** Whether the peer replaces this connection when it is asked to. */
   isRenewable: boolean;
@@ -229,9 +232,10 @@ export class Acceptor {
     if (hello instanceof KvraftError) return incoming.socket.destroy(hello);
     if (hello.kind === 'other-version')
       return this.#refuse(incoming, 'a server', 'strangers', otherVersionReason(hello.version));
-    incoming.version = hello.version;
+    if (hello.kind === 'outdated') return this.#refusePeer(incoming, hello.member, OUTDATED_REASON);
+    if (hello.offer === null) incoming.version = SHORT_VERSION;
     const { secret } = this.#options;
-    const key = secret?.current().find(({ name }) => hello.offer.keys.includes(name));
+    const key = secret?.current().find(({ name }) => hello.offer?.keys.includes(name));
     if (key === undefined) return this.#judge(incoming, hello);
     const challenge = encodeChallenge(key.name, newNonce());
     incoming.socket.send(challenge);
@@ -248,10 +252,13 @@ export class Acceptor {
     const { context, secret, protectedMode } = this.#options;
     const isStranger =
       secret === null ? protectedMode && incoming.isUnknown : secret.isRequired && !incoming.socket.isSealed;
-    const fault = secret === null ? onlyLocal : hello.offer.keys.length === 0 ? noSecret : otherSecret;
+    const hasOffer = hello.offer !== null && hello.offer.keys.length > 0;
+    const fault = secret === null ? onlyLocal : hasOffer ? otherSecret : noSecret;
     if (hello.kind === 'admin')
       return isStranger ? this.#refuse(incoming, adminClient, 'admin', fault) : this.#admitAdmin(incoming);
-    if (isStranger) return this.#judgePeer(incoming, hello, { kind: 'refused', reason: fault });
+    const { member } = hello.identity;
+    if (isStranger) return this.#refusePeer(incoming, member, fault);
+    if (isOutdated(hello.identity)) return this.#refusePeer(incoming, member, OUTDATED_REASON);
     const own = context.handler.identity();
     if (isOtherCluster(hello.identity.clusterId, own.clusterId) || !exchangeProcesses(hello.identity, own))
       return this.#judgePeer(incoming, hello, null);
@@ -290,8 +297,18 @@ export class Acceptor {
       (history && handler.compareHistory?.(serverId, history)) ??
       refusalOfHello(hello, handler, knows);
     if (reason === null) return this.#admitPeer(incoming, hello, serverId);
-    const subject = knows(serverId) ? `from server ${serverId}` : 'strangers';
-    this.#refuse(incoming, `server ${serverId}`, subject, reason, rejection?.kind);
+    this.#refusePeer(incoming, hello.identity.member, reason, rejection?.kind);
+  }
+
+  #refusePeer(
+    incoming: IncomingConnection,
+    member: MemberId,
+    reason: string,
+    kind?: Rejection['kind'],
+  ): void {
+    const serverId = serverOf(member);
+    const subject = this.#options.context.knows(serverId) ? `from server ${serverId}` : 'strangers';
+    this.#refuse(incoming, `server ${serverId}`, subject, reason, kind);
   }
 
   #refuse(
@@ -318,7 +335,7 @@ export class Acceptor {
     this.#peers.set(key, incoming);
     incoming.name = `server ${serverId}`;
     incoming.member = member;
-    incoming.isRenewable = hello.kind !== 'standby' && supports(hello.identity.release, 'connectionRenewal');
+    incoming.isRenewable = hello.kind !== 'standby';
     incoming.socket.frameBytesMax = frameBytesMax[hello.kind];
     const conversation = new PeerConversation(context, incoming.socket, hello);
     const deliver = (payload: Buffer): void => conversation.onFrame(payload);
@@ -329,7 +346,7 @@ export class Acceptor {
       standby?.onFrame(payload);
     };
     incoming.onFrame = standby === null ? deliver : repeat;
-    incoming.socket.send(encodeWelcome(context.handler.identity(), incoming.version));
+    incoming.socket.send(encodeWelcome(context.handler.identity()));
     context.reasons.settle(`from server ${serverId}`);
     onPeer(serverId);
   }
@@ -353,7 +370,8 @@ export class Acceptor {
     incoming.name = adminClient;
     incoming.socket.frameBytesMax = netLimits.adminRequestBytesMax;
     incoming.onFrame = (payload) => conversation.onFrame(payload);
-    incoming.socket.send(encodeWelcome(context.handler.identity(), incoming.version));
+    const encode = incoming.version === SHORT_VERSION ? encodeShortWelcome : encodeWelcome;
+    incoming.socket.send(encode(context.handler.identity()));
   }
 
   #onClose(incoming: IncomingConnection, error: Error | null): void {

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { FRAME_HEADER_BYTES, packFrame } from '../../common/frame.ts';
 import { unpack } from '../../common/msgpack.ts';
-import { decodeAnswer, encodeHello, encodeWelcome, FIRST_VERSION, MAGIC } from './handshake.ts';
+import { needFor, OLDEST_RELEASE } from '../../common/releases.ts';
+import { decodeAnswer, encodeHello, encodeRefusal, encodeWelcome, MAGIC } from './handshake.ts';
 import {
   append,
   CLUSTER,
@@ -11,10 +12,10 @@ import {
   listenRaw,
   ManualClock,
   orderOf,
+  processFrameOf,
   RawPeer,
   establishedCount,
   startServer,
-  startServers,
   TestServer,
   until,
 } from '#test/support/replication/net/transport.js';
@@ -32,20 +33,69 @@ function answerTo(peer: RawPeer): string {
   return answer.kind === 'refused' ? answer.reason : answer.kind;
 }
 
-test('a hello in the first protocol version is answered in that version', options, async (t) => {
-  const server = await startServer(t, { serverId: 0, clock: new ManualClock() });
-  const caller = await listenRaw(t, () => undefined);
-  server.transport.setPeers(new Map([[1, [caller.address]]]));
+/** Starts server 0 with one peer, server 1, that never responds. */
+async function startAlone(t: TestContext, clock = new ManualClock()): Promise<TestServer> {
+  const silentPeer = await listenRaw(t, () => undefined);
+  return startServer(t, { serverId: 0, clock }, [[1, silentPeer.address]]);
+}
+
+test('the admin hello of version 0.6.0 without a secret is answered in its version', options, async (t) => {
+  const server = await startServer(t, { serverId: 0, clock: new ManualClock(), onAdmin: () => undefined });
   const peer = await RawPeer.dial(t, server.address);
-  const hello = { kind: 'control', identity: identityOf(1), expectServer: 0 } as const;
-  peer.socket.write(encodeHello(hello, FIRST_VERSION));
+  peer.socket.write(packFrame([MAGIC, 2, 'admin']));
   await until(() => peer.payloads.length === 1);
-  assert.deepEqual(unpack(peer.payloads[0]!), [
-    MAGIC,
-    2,
-    'welcome',
-    ...Object.values(identityOf(0)).slice(0, 3),
-  ]);
+  assert.deepEqual(unpack(peer.payloads[0]!), [MAGIC, 2, 'welcome', CLUSTER, 0, identityOf(0).incarnation]);
+});
+
+const TOO_OLD = 'its version of kvraft is too old: upgrade it to 0.6.0 or later';
+const outdated = (release: number) => ({ ...identityOf(1), release, needs: needFor(release) });
+const helloOf = (release: number): Buffer =>
+  encodeHello({ kind: 'control', identity: outdated(release), expectServer: 0 });
+
+for (const [version, hello, answer] of [
+  [
+    '0.1.0',
+    packFrame([MAGIC, 2, 'control', CLUSTER, 1, identityOf(1).incarnation, 0]),
+    encodeRefusal('it speaks version 3', 2),
+  ],
+  ['0.4.0', helloOf(4), encodeWelcome(outdated(4))],
+  ['0.5.0', helloOf(5), Buffer.concat([processFrameOf(outdated(5)), encodeWelcome(outdated(5))])],
+] as const) {
+  test(
+    `a server of version ${version} that keeps dialing is refused with one warning`,
+    options,
+    async (t) => {
+      const clock = new ManualClock();
+      const server = await startAlone(t, clock);
+      for (let attempt = 0; attempt < 3; attempt++) {
+        const peer = await RawPeer.dial(t, server.address);
+        peer.socket.write(hello);
+        await until(() => peer.closed);
+        assert.equal(answerTo(peer), TOO_OLD);
+        clock.advance(2_000);
+      }
+      assert.deepEqual(server.warnings, [`refused server 1 from 127.0.0.1: ${TOO_OLD}`]);
+    },
+  );
+
+  test(`a server of version ${version} that is dialed is refused with one warning`, options, async (t) => {
+    const clock = new ManualClock();
+    const old = await listenRaw(t, ({ socket }) => socket.once('data', () => socket.write(answer)));
+    const server = await startServer(t, { serverId: 0, clock }, [[1, old.address]]);
+    for (let attempt = 1; attempt <= 6; attempt++) {
+      await until(() => server.log.filter(({ text }) => text.includes(TOO_OLD)).length === 2 * attempt);
+      clock.advance(2_000);
+    }
+    assert.deepEqual(server.warnings, [
+      `peer handshake failed: server 1 at 127.0.0.1:${old.address.port}: ${TOO_OLD}`,
+    ]);
+    assert.deepEqual(server.connections, []);
+  });
+}
+
+test('a server of the oldest release is admitted', options, async (t) => {
+  const peer = await RawPeer.greet(t, await startAlone(t), { ...identityOf(1), release: OLDEST_RELEASE });
+  assert.equal(answerTo(peer), 'welcome');
 });
 
 test('each side warns about a refusal only once, regardless of retries', options, async (t) => {
@@ -142,7 +192,7 @@ test('an unsupported protocol version is refused with an explanation', options, 
   await until(() => peer.closed);
   assert.match(
     answerTo(peer),
-    /uses protocol version 7, but only versions 2 to 3 are supported: run the same version/,
+    /uses protocol version 7, but this build uses version 3: run the same version/,
   );
 
   const newer = await listenRaw(t, (incoming) => incoming.socket.write(packFrame([MAGIC, 7, 'hi'])));
@@ -155,10 +205,9 @@ test(
   'a message whose sender or recipient does not match its connection closes the connection',
   options,
   async (t) => {
-    const clock = new ManualClock();
-    const [a, b] = (await startServers(t, clock, 2)) as [TestServer, TestServer];
+    const [a, b] = [await startAlone(t), identityOf(1)];
     for (const forged of [heartbeat(7, a.member), heartbeat(b.member, 7), append(7, a.member, 1)]) {
-      const peer = await RawPeer.greet(t, a, b.identity(), 'bulk');
+      const peer = await RawPeer.greet(t, a, b, 'bulk');
       peer.socket.write(Buffer.concat([frameOf(forged), frameOf(heartbeat(b.member, a.member))]));
       await until(() => peer.closed);
     }
@@ -168,10 +217,7 @@ test(
 );
 
 test('a newer connection of the same server and channel replaces the older one', options, async (t) => {
-  const clock = new ManualClock();
-  const a = await startServer(t, { serverId: 0, clock });
-  const silentPeer = await listenRaw(t, () => undefined);
-  a.transport.setPeers(new Map([[1, [silentPeer.address]]]));
+  const a = await startAlone(t);
   const first = await RawPeer.greet(t, a, identityOf(1));
   const bulk = await RawPeer.greet(t, a, identityOf(1), 'bulk');
   const second = await RawPeer.greet(t, a, identityOf(1));
@@ -186,9 +232,9 @@ test('a newer connection of the same server and channel replaces the older one',
 });
 
 test('a removed server is disconnected', options, async (t) => {
-  const clock = new ManualClock();
-  const [a, b] = (await startServers(t, clock, 2)) as [TestServer, TestServer];
-  const peer = await RawPeer.greet(t, a, b.identity());
+  const a = await startAlone(t);
+  const peer = await RawPeer.greet(t, a, identityOf(1));
+  assert.equal(answerTo(peer), 'welcome');
   a.transport.setPeers(new Map());
   await until(() => peer.closed);
 });

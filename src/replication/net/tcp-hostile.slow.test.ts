@@ -184,9 +184,9 @@ test('a peer that never reads does not affect other peers, and its queue is boun
       [2, [stalled.address]],
     ]),
   );
-  await until(() => a.transport.connected(2) && stalled.connections.length === 2);
+  await until(() => a.transport.connected(2) && stalled.connections.length === 3);
   await until(
-    () => a.log.filter(({ text }) => text.includes('connected to a server: server 2')).length === 2,
+    () => a.log.filter(({ text }) => text.includes('connected to a server: server 2')).length === 3,
   );
 
   const { member } = identityOf(2);

@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { packFrame } from '../../common/frame.ts';
 import { NO_MEMBER } from '../raft/types.ts';
-import { decodeHello, encodeWelcome, FIRST_VERSION, MAGIC } from './handshake.ts';
+import { encodeWelcome } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
 import { OutgoingLink } from './tcp-outgoing-link.ts';
 import { dial, type Address } from './tcp-sockets.ts';
@@ -120,28 +119,6 @@ test(
     assert.deepEqual(reported, ['established', 'lost', 'established', 'lost']);
   },
 );
-
-test('a release 1 server is redialed at once with its protocol version', options, async (t) => {
-  const said: unknown[] = [];
-  const server = await listenRaw(t, (incoming) => {
-    void until(() => incoming.payloads.length === 1).then(() => {
-      const hello = decodeHello(incoming.payloads[0]!);
-      said.push('version' in hello ? hello.version : 0);
-      const refusal = packFrame([MAGIC, FIRST_VERSION, 'refused', 'it speaks version 3']);
-      incoming.socket.write(said.length === 1 ? refusal : encodeWelcome(identityOf(1), FIRST_VERSION));
-    });
-  });
-  const { clock, reported, link } = makeLink(t, server.address, dial);
-  await until(() => reported.length === 1);
-  assert.deepEqual([said, reported, link.member], [[3, 2], ['established'], identityOf(1).member]);
-  // The peer may be upgraded before it comes back, so the next attempt uses the newest version.
-  clock.advance(netLimits.stableMsMin);
-  server.connections[1]?.socket.destroy();
-  await until(() => reported.length === 2);
-  clock.advance(0);
-  await until(() => said.length === 3);
-  assert.equal(said[2], 3);
-});
 
 test('a closed link emits no events and does not redial', options, async (t) => {
   const server = await listenRaw(t, (incoming) => incoming.socket.write(encodeWelcome(identityOf(1))));

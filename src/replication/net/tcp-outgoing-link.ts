@@ -5,14 +5,7 @@ import { tlsFault } from '../../common/tls/tls-faults.ts';
 import { reconnectDelayMs } from './backoff.ts';
 import type { Incumbent, PeerProcess } from './clone-check.ts';
 import type { Channel, PeerIdentity } from './transport.ts';
-import {
-  encodeProcess,
-  FIRST_VERSION,
-  isRenewal,
-  PROTOCOL_VERSION,
-  refusalOfWelcome,
-  type SpokenVersion,
-} from './handshake.ts';
+import { encodeProcess, isRenewal, OUTDATED_REASON, refusalOfWelcome } from './handshake.ts';
 import { Introduction } from './introduction.ts';
 import { netLimits } from './net-limits.ts';
 import type { TcpContext } from './tcp-context.ts';
@@ -43,7 +36,7 @@ interface Calling {
   readonly socket: FramedSocket;
   /** Null until the TCP connection is established. */
   introduction: Introduction | null;
-  /** Null until the peer has named its process, which builds before release 5 never do. */
+  /** Null until the peer has named its process, which it omits for another cluster or another draft. */
   process: PeerProcess | null;
   /** Set if the peer has another history. The handshake continues, so that the peer can compare too. */
   objection?: string | null | undefined;
@@ -78,8 +71,6 @@ export class OutgoingLink {
   #failures = 0;
   /** The member that was last connected at this address. */
   #lastMember: MemberId = NO_MEMBER;
-  /** The protocol version for the next attempt. */
-  #version: SpokenVersion = PROTOCOL_VERSION;
 
   constructor(context: TcpContext, target: LinkTarget, events: LinkEvents) {
     this.#context = context;
@@ -171,7 +162,7 @@ export class OutgoingLink {
       const { channel, serverId, address } = this.#target;
       const identity = this.#context.handler.identity();
       const greeting = { kind: channel, identity, expectServer: serverId };
-      calling.introduction = new Introduction(socket, greeting, address.secret ?? null, this.#version);
+      calling.introduction = new Introduction(socket, greeting, address.secret ?? null);
     });
     return calling;
   }
@@ -201,20 +192,11 @@ export class OutgoingLink {
       if (answer.kind === 'cloned') handler.onCloned?.(answer.reason);
       return;
     }
-    if (answer.kind === 'call-again') return this.#callAgain(socket);
     if (answer.kind === 'unfit') return this.#refuse(socket, answer.reason);
-    // Only an older build welcomes a clone, and it would close the original's connection at every attempt.
-    if (handler.identity().isClone && state.process === null) return this.close();
+    if (answer.kind === 'short-welcome') return this.#refuse(socket, OUTDATED_REASON);
     const refusal = state.objection ?? refusalOfWelcome(answer.identity, this.#target.serverId, handler);
     if (refusal !== null) return this.#refuse(socket, refusal);
     this.#establish(state, answer.identity);
-  }
-
-  /** Redials a release 1 server with the first protocol version. Later reconnects try the newest version again. */
-  #callAgain(socket: FramedSocket): void {
-    this.#version = FIRST_VERSION;
-    this.#state = this.#call();
-    socket.destroy(null);
   }
 
   #establish({ socket, process }: Calling, peer: PeerIdentity): void {
@@ -276,7 +258,6 @@ export class OutgoingLink {
   }
 
   #wait(delayMs = reconnectDelayMs(this.#failures, this.#context.prng)): void {
-    this.#version = PROTOCOL_VERSION;
     const retry = this.#context.clock.setTimer(delayMs, () => {
       if (this.#isRedundant) this.#wait(netLimits.tickMs);
       else this.#state = this.#call();

@@ -1,4 +1,3 @@
-import { supports } from '../../common/releases.ts';
 import type { MemberId } from '../raft/types.ts';
 import type { Incumbent } from './clone-check.ts';
 import type { QueuedChannel } from './transport.ts';
@@ -39,10 +38,9 @@ export class PeerLinks {
       context,
       { serverId, channel: 'control', address },
       {
-        onEstablished: ({ member, release }) => {
+        onEstablished: ({ member }) => {
           this.#lost = false;
-          if (supports(release, 'standbyConnections'))
-            this.standby = new StandbyLink(context, serverId, address);
+          this.standby = new StandbyLink(context, serverId, address);
           onReached?.(member);
           handler.onConnected(member);
         },

@@ -1,12 +1,10 @@
 /** Replacing the connections of a server that has withdrawn a key. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { RELEASE } from '../../common/releases.ts';
 import { netLimits } from './net-limits.ts';
 import {
   establishedCount,
   heartbeat,
-  identityOf,
   ManualClock,
   startServer,
   until,
@@ -16,11 +14,10 @@ import {
 const options = { timeout: 20_000 };
 
 /** Two connected servers. Each has its own clock. */
-async function startPair(t: TestContext, otherRelease = RELEASE) {
+async function startPair(t: TestContext) {
   const clock = new ManualClock();
-  const own = await startServer(t, { serverId: 0, clock, identity: { ...identityOf(0), release: RELEASE } });
-  const identity = { ...identityOf(1), release: otherRelease };
-  const other = await startServer(t, { serverId: 1, clock: new ManualClock(), identity });
+  const own = await startServer(t, { serverId: 0, clock });
+  const other = await startServer(t, { serverId: 1, clock: new ManualClock() });
   for (const { transport } of [own, other])
     transport.setPeers(new Map([own, other].map(({ serverId, address }) => [serverId, [address]])));
   await until(() => [own, other].every((server) => establishedCount(server) === 3));
@@ -69,11 +66,4 @@ test('the connections of a peer that ignores the request are closed after a whil
   assert.equal(other.transport.connected(0), true);
   clock.advance((netLimits.renewalTicksMax + 1) * netLimits.tickMs);
   await until(() => hasLostConnection(other));
-});
-
-test('a build that does not know the request is disconnected instead', options, async (t) => {
-  const { own, other } = await startPair(t, 5);
-  own.transport.renew();
-  await until(() => hasLostConnection(other));
-  assert.equal(other.transport.counters.protocolErrors, 0);
 });

@@ -15,6 +15,7 @@ import {
   establishedCount,
   heartbeat,
   identityOf,
+  listenProxy,
   ManualClock,
   orderOf,
   RawPeer,
@@ -30,12 +31,8 @@ const tls = await openTls(files);
 const payload = Buffer.concat(new MessageEncoder().encode(heartbeat(0, 1, 7))).subarray(8);
 
 /** Starts server 1, which accepts server 0. */
-async function startPeer(
-  t: TestContext,
-  options: Omit<Parameters<typeof startServer>[1], 'serverId'>,
-  release = 3,
-) {
-  const peer = await startServer(t, { ...options, serverId: 1, identity: { ...identityOf(1), release } });
+async function startPeer(t: TestContext, options: Omit<Parameters<typeof startServer>[1], 'serverId'>) {
+  const peer = await startServer(t, { ...options, serverId: 1 });
   peer.transport.setPeers(new Map([[0, [{ ...peer.address, tls: null }]]]));
   return peer;
 }
@@ -135,9 +132,12 @@ test('an invalid repeat request closes the connection', options, async (t) => {
   assert.deepEqual(peer.received, []);
 });
 
-test('there is no standby connection to a server of release 2', options, async (t) => {
-  const peer = await startPeer(t, { clock: nodeClock }, 2);
-  const server = await startServer(t, { serverId: 0, clock: new ManualClock() }, [[1, peer.address]]);
+test('without a standby connection, a blocked server uses its other connections', options, async (t) => {
+  const peer = await startPeer(t, { clock: nodeClock });
+  const proxy = await listenProxy(t, peer.address, (chunk) =>
+    chunk.includes('standby') ? Buffer.alloc(0) : chunk,
+  );
+  const server = await startServer(t, { serverId: 0, clock: new ManualClock() }, [[1, proxy]]);
   await until(() => establishedCount(server) >= 2);
   server.transport.sendWhileBlocked(1, [heartbeat(0, 1)], { intervalMs: 1, forMs: 1_000 });
   await until(() => peer.received.length === 1);

@@ -155,7 +155,7 @@ test(
     const rebuilt = await startServer(t, { serverId: 1, clock, port, identity: identityOf(1, 1) }, [
       [0, a.address],
     ]);
-    await until(() => a.connections.length === 2 && establishedCount(rebuilt) === 2);
+    await until(() => a.connections.length === 2 && establishedCount(rebuilt) === 3);
     assert.equal(a.connections[1], memberId(1, 1));
     assert.equal(serverOf(rebuilt.member), 1);
 
@@ -201,7 +201,7 @@ test(
     const next = await startServer(t, { serverId: 1, clock, identity: identityOf(1, 1) }, [[0, a.address]]);
     a.transport.setPeers(new Map([[1, [old.address, next.address]]]));
     await until(
-      () => a.connections.length === 2 && establishedCount(old) === 2 && establishedCount(next) === 2,
+      () => a.connections.length === 2 && establishedCount(old) === 3 && establishedCount(next) === 3,
     );
     for (const [at, { member }] of [old, next].entries()) a.send(member, heartbeat(a.member, member, at + 1));
     for (const incarnation of [old, next])
@@ -229,7 +229,7 @@ test('two addresses of the same process settle on one connection', options, asyn
     }
   };
   a.transport.setPeers(new Map([[1, [b.address, { ...b.address, host: 'alias.test' }]]]));
-  await until(() => establishedCount(a) >= 2 && a.transport.connected(1));
+  await until(() => establishedCount(a) >= 3 && a.transport.connected(1));
   for (let second = 0; second < 5; second++) await advance(1_000);
   const made = establishedCount(a);
   await advance(10_000);

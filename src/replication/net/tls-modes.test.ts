@@ -51,7 +51,7 @@ for (const from of modes) {
       const asked = askAdmin({ ...address, timeoutMs: options.timeout }, 'a request');
       if (works) {
         assert.equal(await asked, 'a request');
-        await until(() => establishedCount(caller) === 2);
+        await until(() => establishedCount(caller) === 3);
         const entry = append(caller.member, called.member, 1, Buffer.from('an entry'));
         caller.send(called.member, heartbeat(caller.member, called.member), entry);
         await until(() => called.received.length === 2);

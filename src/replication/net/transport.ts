@@ -24,7 +24,7 @@ export interface ForwardRefused {
   readonly detail: string;
 }
 
-/** Reports that the sender's forwards have had no result. Sent only to builds that support release 5. */
+/** Reports that the sender's forwards have had no result. */
 export interface ForwardOverdue {
   readonly type: 'ForwardOverdue';
   /** The id of the last one. */
@@ -45,7 +45,7 @@ export interface SnapshotChunk {
   readonly conf: Uint8Array;
   readonly data: Uint8Array;
   readonly last: boolean;
-  /** In the first chunk, a low estimate of the disk space that the snapshot needs. Since release 6. */
+  /** In the first chunk, a low estimate of the disk space that the snapshot needs. */
   readonly diskBytes?: number;
 }
 
@@ -67,13 +67,13 @@ export interface LogTimeNotice {
   readonly type: 'LogTime';
   readonly term: number;
   readonly logTimeMs: number;
-  /** True if the log records all downtime up to this log time. Since release 4. */
+  /** True if the log records all downtime up to this log time. */
   readonly isContinuous?: boolean;
-  /** The last index that all connected followers have. It requires `isContinuous` to be present. Since release 6. */
+  /** The last index that all connected followers have. It requires `isContinuous` to be present. */
   readonly slowestIndex?: number;
 }
 
-/** The leader asks for a member's wall clock. Since release 4. */
+/** The leader asks for a member's wall clock. */
 export interface ClockRequest {
   readonly type: 'ClockRequest';
   readonly term: number;
@@ -88,24 +88,24 @@ export interface ClockResponse {
   readonly wallMs: number;
 }
 
-/** Reports that a long entry or read keeps the sender from serving its clients. It is repeated while that lasts. Since release 4. */
+/** Reports that a long entry or read keeps the sender from serving its clients. It is repeated while that lasts. */
 export interface StallNotice {
   readonly type: 'Stalled';
   /** How long the sender's event loop has been blocked. */
   readonly elapsedMs: number;
 }
 
-/** Reports how full the sender's disk is. It is sent once a second, unless the sender has never lacked space. Since release 4. */
+/** Reports how full the sender's disk is. It is sent once a second, unless the sender has never lacked space. */
 export interface SpaceNotice {
   readonly type: 'DiskSpace';
   readonly level: SpaceLevel;
-  /** True if the disk is nearly full only until the sender has freed space, for which writes can wait. Since release 6. */
+  /** True if the disk is nearly full only until the sender has freed space, for which writes can wait. */
   readonly isFreeing?: boolean;
-  /** How much one entry can change on the sender's disk. Absent without a limit, and without `isFreeing`. Since release 6. */
+  /** How much one entry can change on the sender's disk. Absent without a limit, and without `isFreeing`. */
   readonly changeBytesMax?: number;
 }
 
-/** Asks for a `FitnessReport`. Sent only to builds that support release 5. */
+/** Asks for a `FitnessReport`. */
 export interface FitnessRequest {
   readonly type: 'FitnessRequest';
 }
@@ -167,7 +167,7 @@ export interface PeerIdentity {
   readonly draft?: number;
   /** The release that the peer's cluster requires, as far as the peer knows. */
   readonly needs: ReleaseNeed;
-  /** The peer's advertised endpoints. Monitors and release 1 servers do not send them. */
+  /** The peer's advertised endpoints. Monitors do not send them. */
   readonly place?: OwnAddress;
   /** Whether the peer knows that its data directory is a copy of another server's. */
   readonly isClone?: boolean;

@@ -16,11 +16,11 @@ const identity: PeerIdentity = {
   clusterId: '00112233445566778899aabbccddeeff',
   member: 65_537,
   incarnation: '0123456789abcdef',
-  release: 2,
-  needs: { release: 2, version: '0.2.0' },
+  release: 6,
+  needs: { release: 6, version: '0.6.0' },
 };
 /** A development build of a later release. */
-const draft: PeerIdentity = { ...identity, release: 4, draft: 1, needs: { release: 3, version: '0.3.0' } };
+const draft: PeerIdentity = { ...identity, release: 8, draft: 1, needs: { release: 7, version: '0.7.0' } };
 const place = { host: 'a.example', logPort: 9000, clients: ['kvraft:8000', 'http:8100'], isReplicated: true };
 const offer = { keys: ['00112233445566aa'], nonce: Buffer.alloc(32, 7) };
 
@@ -41,10 +41,10 @@ export const peerMessages: Interface<Frame> = {
       { hello: hex(encodeHello({ kind: 'admin' })) },
       {
         hello: hex(
-          encodeHello({ kind: 'control', identity: { ...identity, place }, expectServer: 2 }, 3, offer),
+          encodeHello({ kind: 'control', identity: { ...identity, place }, expectServer: 2 }, offer),
         ),
       },
-      { hello: hex(encodeHello({ kind: 'admin' }, 3, offer)) },
+      { hello: hex(encodeHello({ kind: 'admin' }, offer)) },
       { answer: hex(encodeWelcome(identity)) },
       { answer: hex(encodeWelcome(draft)) },
       { answer: hex(encodeRefusal('a reason')) },
@@ -61,7 +61,7 @@ export const peerMessages: Interface<Frame> = {
     ];
   },
   async open({ build }) {
-    const { decodeAnswer, decodeHello, encodeHello, encodeProcess, encodeRefusal, encodeWelcome, isSpoken } =
+    const { decodeAnswer, decodeHello, encodeHello, encodeProcess, encodeRefusal, encodeWelcome } =
       await moduleOf<typeof Handshake>(build, 'replication/net/handshake.js');
     const { decodeMessage, MessageEncoder } = await moduleOf<typeof PeerCodec>(
       build,
@@ -71,18 +71,13 @@ export const peerMessages: Interface<Frame> = {
       answer(frame) {
         if ('hello' in frame) {
           const hello = decodeHello(payloadOf(frame.hello));
-          if (hello.kind === 'other-version') return { kind: hello.kind, sent: false };
-          return {
-            kind: hello.kind,
-            sent: sentAs(frame.hello, encodeHello(hello, hello.version, hello.offer)),
-          };
+          const { kind } = hello;
+          return { kind, sent: 'offer' in hello && sentAs(frame.hello, encodeHello(hello, hello.offer)) };
         }
         if ('answer' in frame) {
           const answer = decodeAnswer(payloadOf(frame.answer));
-          const { kind, version } = answer;
-          if (!isSpoken(version)) return { kind, sent: false };
-          if (kind === 'welcome')
-            return { kind, sent: sentAs(frame.answer, encodeWelcome(answer.identity, version)) };
+          const { kind } = answer;
+          if (kind === 'welcome') return { kind, sent: sentAs(frame.answer, encodeWelcome(answer.identity)) };
           if (kind === 'process') {
             const sender = { ...identity, isClone: answer.isClone };
             return { kind, sent: sentAs(frame.answer, encodeProcess(answer.process, sender)) };
@@ -90,7 +85,7 @@ export const peerMessages: Interface<Frame> = {
           const isRefusal = kind === 'refused' || kind === 'cloned';
           return {
             kind,
-            sent: isRefusal && sentAs(frame.answer, encodeRefusal(answer.reason, version, kind)),
+            sent: isRefusal && sentAs(frame.answer, encodeRefusal(answer.reason, 3, kind)),
           };
         }
         const message = decodeMessage(payloadOf(frame.message));

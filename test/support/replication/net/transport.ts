@@ -11,9 +11,9 @@ import { ReasonLog } from '#dist/base/reason-log.js';
 import { memberId, serverOf, type MemberId } from '#dist/replication/raft/types.js';
 import { FrameDecoder } from '#dist/common/frame.js';
 import type { Tls } from '#dist/common/tls/tls.js';
-import { RELEASE_1 } from '#dist/common/releases.js';
+import { needFor, OLDEST_RELEASE, RELEASE } from '#dist/common/releases.js';
 import type { ClusterSecret } from '#dist/replication/net/cluster-secret.js';
-import { encodeHello, encodeWelcome } from '#dist/replication/net/handshake.js';
+import { decodeAnswer, encodeHello, encodeProcess, encodeWelcome } from '#dist/replication/net/handshake.js';
 import { newCounters, type TcpContext } from '#dist/replication/net/tcp-context.js';
 import type { OnAdmin } from '#dist/replication/net/tcp-incoming.js';
 import type { Address } from '#dist/replication/net/tcp-sockets.js';
@@ -92,8 +92,8 @@ export const identityOf = (serverId: number, generation = 0): PeerIdentity => ({
   clusterId: CLUSTER,
   member: memberId(serverId, generation),
   incarnation: '00112233445566aa',
-  release: 2,
-  needs: RELEASE_1,
+  release: RELEASE,
+  needs: needFor(OLDEST_RELEASE),
 });
 
 export interface TestServerOptions {
@@ -214,7 +214,7 @@ export async function startServer(
   return server;
 }
 
-/** Starts servers 0, 1, … and waits until all are connected on both channels. */
+/** Starts servers 0, 1, … and waits until all are connected on all channels. */
 export async function startServers(
   t: TestContext,
   clock: Clock,
@@ -226,13 +226,17 @@ export async function startServers(
     servers.push(await startServer(t, { serverId, clock, ...(tls !== undefined && { tls }) }));
   const peers = new Map(servers.map((server) => [server.serverId, [server.address]]));
   for (const server of servers) server.transport.setPeers(peers);
-  await until(() => servers.every((server) => establishedCount(server) === 2 * (count - 1)));
+  await until(() => servers.every((server) => establishedCount(server) === 3 * (count - 1)));
   return servers;
 }
 
-/** The number of outgoing connections established so far, on both channels. */
+/** The number of outgoing connections established so far, on all three channels. */
 export const establishedCount = (server: TestServer): number =>
   server.log.filter(({ text }) => text.startsWith('connected to a server')).length;
+
+/** The frame with which a raw peer names its process. */
+export const processFrameOf = (identity: PeerIdentity): Buffer =>
+  encodeProcess({ id: 'a'.repeat(16), pid: 1 }, identity);
 
 /** One end of a connection on which a test can write arbitrary bytes. */
 export class RawPeer {
@@ -262,7 +266,7 @@ export class RawPeer {
     return peer;
   }
 
-  /** Connects with the given identity and waits for the handshake response. */
+  /** Connects with the given identity and waits for the last handshake response, which is the only payload. */
   static async greet(
     t: TestContext,
     target: TestServer,
@@ -272,7 +276,13 @@ export class RawPeer {
   ): Promise<RawPeer> {
     const peer = await RawPeer.dial(t, address);
     peer.socket.write(encodeHello({ kind, identity, expectServer: target.serverId }));
-    await until(() => peer.payloads.length === 1 || peer.closed);
+    const answered = (): Promise<void> => until(() => peer.payloads.length === 1 || peer.closed);
+    await answered();
+    if (peer.payloads.some((payload) => decodeAnswer(payload).kind === 'process')) {
+      peer.payloads.length = 0;
+      peer.socket.write(processFrameOf(identity));
+      await answered();
+    }
     return peer;
   }
 }
