@@ -6,8 +6,10 @@ import { firstBreak, firstBreakAfter } from './interfaces/planted.ts';
 
 const skip = whyWithout('helm');
 
-test('the chart renders the names, selectors and volume claims of every release', { skip }, async () =>
-  assert.equal(await firstBreak(chartObjects), ''),
+test(
+  'the chart renders the names, selectors and volume claims of the recorded releases',
+  { skip },
+  async () => assert.equal(await firstBreak(chartObjects), ''),
 );
 
 test("the comparison detects planted breaks of the chart's objects", { skip }, async () => {

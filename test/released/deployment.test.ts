@@ -8,13 +8,13 @@ import { firstBreak, firstBreakAfter } from './interfaces/planted.ts';
 const SCHEMA = 'helm/kvraft/values.schema.json';
 const VALUES = 'helm/kvraft/values.yaml';
 
-test('the image has the variables, volumes, ports, user and commands of every release', async () =>
+test('the image has the variables, volumes, ports, user and commands of the recorded releases', async () =>
   assert.equal(await firstBreak(image), ''));
 
-test('the image kvraft-redis reads the variables of every release', async () =>
+test('the image kvraft-redis reads the variables of the recorded releases', async () =>
   assert.equal(await firstBreak(imageVariables), ''));
 
-test('the chart has the defaults and accepts the values of every release', async () =>
+test('the chart has the defaults and accepts the values of the recorded releases', async () =>
   assert.equal(await firstBreak(chartValues), ''));
 
 test('the comparison detects planted breaks of the image', async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { incompatibleTypes } from './interfaces/compatible-types.ts';
 import { missingAtRunTime, withInstances } from './interfaces/instances.ts';
-import { releases } from './interfaces/releases.ts';
+import { releases } from './interfaces/records.ts';
 
 const incompatible = incompatibleTypes(releases);
 
@@ -11,7 +11,7 @@ for (const release of releases) {
     assert.deepEqual(incompatible.get(release), []));
 }
 
-test('the exports and their instances have every member of every release at run time', () =>
+test('the exports and their instances have every recorded member at run time', () =>
   withInstances(async (instances) => {
     for (const release of releases) {
       const missing = await missingAtRunTime(release, instances);

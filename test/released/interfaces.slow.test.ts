@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { soak } from '../support/full.ts';
+import { root } from '../support/root.ts';
 import { interfaces } from './interfaces/all.ts';
-import type { Answered } from './interfaces/differences.ts';
 import { answersTo } from './interfaces/interface.ts';
-import { answersOf, implies, interfacesOf, lost, releases, THIS_BUILD } from './interfaces/releases.ts';
+import { answersOf, interfacesOf, releases, type Answered } from './interfaces/records.ts';
+import { lost } from './interfaces/lost.ts';
 import { Subject } from './interfaces/subject.ts';
 
 const REQUEST_CHARS_MAX = 200;
@@ -19,34 +19,16 @@ function assertNone(faults: readonly string[], users: string): void {
   assert.ok(faults.length === 0, `this breaks ${users}:\n${faults.join('\n')}`);
 }
 
-/** Whether the replay of a later release's record checks everything that this one does. */
-const isImplied = (release: string, name: string): boolean =>
-  releases
-    .slice(releases.indexOf(release) + 1)
-    .some(
-      (later) =>
-        interfacesOf(later).includes(name) && implies(answersOf(later, name), answersOf(release, name)),
-    );
-
-/** The names of the records to replay. The soak replays all. */
-function replayedOf(release: string): string[] {
-  const all = interfacesOf(release);
-  const own = all.filter((name) => soak || !isImplied(release, name));
-  const followed = interfaces.flatMap(({ name, follows = [] }) => (own.includes(name) ? follows : []));
-  return all.filter((name) => own.includes(name) || followed.includes(name));
-}
-
 for (const release of releases) {
   describe(`programs written for release ${release} still work`, () => {
     // Each release gets a new cluster, as its recording did: the status shows earlier requests, such as a backup.
     let subject: Subject;
     before(async () => {
-      subject = await Subject.start(THIS_BUILD);
+      subject = await Subject.start(root);
     });
     after(() => subject[Symbol.asyncDispose]());
 
-    const recorded = replayedOf(release);
-    // Replay in the order of the recording: some metrics exist only after earlier requests.
+    const recorded = interfacesOf(release);
     const positionOf = (name: string): number => interfaces.findIndex((each) => each.name === name);
     for (const name of recorded.toSorted((a, b) => positionOf(a) - positionOf(b))) {
       const asked = interfaces[positionOf(name)];

@@ -6,10 +6,8 @@ import { test } from 'node:test';
 import { kvraftIn, type Surroundings } from '../support/command.ts';
 import { finalReleases, releasedBuild, whyNotBuildable } from '../support/released.ts';
 import { root } from '../support/root.ts';
-import { lost } from './interfaces/releases.ts';
+import { lost } from './interfaces/lost.ts';
 import { Deployment, read } from './interfaces/secure-deployment.ts';
-
-const FIRST_RELEASE_WITH_SECURE_INIT = 4;
 
 async function succeed(surroundings: Surroundings, line: string): Promise<string> {
   const { code, stdout, stderr } = await kvraftIn(surroundings, ...line.split(' '));
@@ -17,9 +15,7 @@ async function succeed(surroundings: Surroundings, line: string): Promise<string
   return stdout;
 }
 
-for (const { release, commit } of finalReleases.filter(
-  (each) => each.release >= FIRST_RELEASE_WITH_SECURE_INIT,
-)) {
+for (const { release, commit } of finalReleases) {
   const skip = whyNotBuildable(commit);
 
   test(`init --secure writes every file of release ${release}, with the same mode`, { skip }, async () => {

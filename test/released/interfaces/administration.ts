@@ -22,7 +22,6 @@ const activity = [
 export const administration: Interface<{ readonly ask: string }> = {
   name: 'administration',
   users: 'commands and servers of another version',
-  follows: ['redis-resp2', 'redis-resp3'],
   requests: () => [
     { ask: 'status' },
     { ask: 'remove', server: 99 },

@@ -40,7 +40,7 @@ import { textProtocol } from './text-protocol.ts';
 import { typedClient } from './typed-client.ts';
 import { users } from './users.ts';
 
-/** Every public interface except the TypeScript types. */
+/** Every public interface except the TypeScript types. The order matters: a status includes the metrics and flushes of earlier requests. */
 export const interfaces = [
   exportedNames,
   commandLine,

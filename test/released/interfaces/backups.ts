@@ -58,7 +58,7 @@ const steps: readonly Step[] = [
     runForJson('restore archive --to #4', 'dryRun', 'restored'),
     run('range'),
     { ...runForJson('status'), until: '"restoredFrom"' },
-    // The subcommands, which were options before release 6.
+    // The same as subcommands.
     runForJson('backup list snapshots', 'backups[].empty'),
     runForJson('backup verify archive'),
     runForJson('backup deletions archive', 'deletions[].command', 'deletions[].prefix'),

@@ -124,7 +124,6 @@ const calls: readonly Call[] = [
 export const commands: Interface<Call> = {
   name: 'commands',
   users: 'scripts that parse command output',
-  follows: ['redis-resp2', 'redis-resp3'],
   requests: () => calls,
   open(subject) {
     const versions = new Versions();

@@ -3,7 +3,8 @@ import { compile } from './compile.ts';
 import type { DeclarationFiles, Node } from './declaration-files.ts';
 import { DECLARATIONS, flatDeclarations, moduleOf } from './flat-declarations.ts';
 import { keepsMembers, LOST_MEMBERS } from './lost-members.ts';
-import { answersOf, THIS_BUILD, typesOf, typesPath } from './releases.ts';
+import { root } from '../../support/root.ts';
+import { answersOf, typesOf, typesPath } from './records.ts';
 
 /**
  * How a type may change:
@@ -41,7 +42,7 @@ const MUST_FAIL = keepsMembers('{ f: (o: {}) => void }', '{ f: (o: { removed?: 1
 /** For each release, the exports that no longer compile, grouped by compiler error. The compiler runs once. */
 export function incompatibleTypes(releases: readonly string[]): Map<string, string[]> {
   const all = releases.map((release) => new ReleasedTypes(release));
-  const today = flatDeclarations(THIS_BUILD);
+  const today = flatDeclarations(root);
   const folders = new Map([
     [TODAY, today],
     ...all.map((types) => [types.folder, types.texts(today.get(DECLARATIONS) ?? '')] as const),

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { THIS_BUILD } from './releases.ts';
+import { root as checkout } from '../../support/root.ts';
 
 const PROGRAM = 'program.ts';
 
@@ -25,7 +25,7 @@ export function compile(
   const root = mkdtempSync(join(tmpdir(), 'kvraft-types-'));
   try {
     // Some types depend on those of other packages.
-    symlinkSync(join(THIS_BUILD, 'node_modules'), join(root, 'node_modules'));
+    symlinkSync(join(checkout, 'node_modules'), join(root, 'node_modules'));
     for (const [folder, modules] of folders) {
       mkdirSync(join(root, folder));
       // Write them as .ts files, because the compiler does not report errors in declaration files.
@@ -33,7 +33,7 @@ export function compile(
     }
     writeFileSync(join(root, PROGRAM), lines.join('\n'));
     writeFileSync(join(root, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
-    const tsc = join(THIS_BUILD, 'node_modules', 'typescript', 'bin', 'tsc');
+    const tsc = join(checkout, 'node_modules', 'typescript', 'bin', 'tsc');
     const { stdout } = spawnSync(process.execPath, [tsc, '--pretty', 'false'], {
       cwd: root,
       encoding: 'utf8',

@@ -145,7 +145,6 @@ export const configuration: Interface<string | object> = {
         const text = typeof config === 'string' ? config : JSON.stringify(config);
         const environment = text.includes('memoryBytesMax') ? {} : AMPLE_MEMORY;
         const parsed = parseConfig(text, FILE, { environment });
-        // Before release 4, the default depended on the machine.
         const threads = text.includes('clientThreads') && { clientThreads: parsed.clientThreads };
         return { ...settingsOf(parsed), ...threads };
       },

@@ -1,5 +1,3 @@
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import type * as Linearizability from '#dist/verification/linearizability/index.js';
 import { moduleOf } from '../../support/built-module.ts';
 import type { Interface } from './interface.ts';
@@ -51,11 +49,9 @@ export const checkedHistories: Interface<string> = {
   users: 'users of the history checker',
   requests: () => histories,
   async open({ build }) {
-    // Releases 1 and 2 have the checker in `proof/`.
-    const directory = existsSync(join(build, 'dist', 'proof')) ? 'proof' : 'verification';
     const { checkHistory, parseHistory } = await moduleOf<typeof Linearizability>(
       build,
-      `${directory}/linearizability/index.js`,
+      'verification/linearizability/index.js',
     );
     return {
       answer(text) {

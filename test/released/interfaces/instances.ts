@@ -14,7 +14,7 @@ import { kvraftDriver } from 'kvraft/unstorage';
 import { freePorts } from '../../support/ports.ts';
 import type { DeclarationFiles, Declared, Node } from './declaration-files.ts';
 import { moduleOf } from './flat-declarations.ts';
-import { answersOf, typesOf, typesPath } from './releases.ts';
+import { answersOf, typesOf, typesPath } from './records.ts';
 
 /** Objects by the name under which their type is exported. */
 export type Instances = Readonly<Record<string, object>>;

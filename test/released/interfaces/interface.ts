@@ -1,6 +1,6 @@
 import type { Subject } from './subject.ts';
 
-/** A public interface of kvraft, whose responses must stay compatible with those of every release. */
+/** A public interface of kvraft, whose responses must stay compatible with those of the recorded releases. */
 export interface Interface<Request, Target = Subject> {
   /** Also the name of the file with a release's recorded responses. */
   readonly name: string;
@@ -8,11 +8,9 @@ export interface Interface<Request, Target = Subject> {
   readonly users: string;
   /** The reason why this machine cannot run the requests, such as a missing program, or false. */
   whyUnavailable?(): string | false;
-  /** The interfaces that must have run on the same cluster, because the responses include their metrics or flushes. */
-  readonly follows?: readonly string[];
   /** The codes of the problems that the requests provoke. The recorder refuses a status with any other. */
   readonly problems?: readonly string[];
-  /** The requests to record for the next release, in order. Earlier releases replay their own recorded requests. */
+  /** The requests to record for the next release, in order. A replay uses the recorded requests. */
   requests(subject: Target): readonly Request[] | Promise<readonly Request[]>;
   /**
    * Returns the object that executes requests. Its responses are plain JSON without run-dependent values

@@ -6,7 +6,7 @@ import { formatted } from '../../support/formatted.ts';
 import { interfaces } from './all.ts';
 import { flatDeclarations } from './flat-declarations.ts';
 import { accidentalProblems, answersTo } from './interface.ts';
-import { records } from './releases.ts';
+import { textOf, writeRecord } from './records.ts';
 import { Subject } from './subject.ts';
 
 const [build, release, ...names] = process.argv.slice(2);
@@ -16,7 +16,7 @@ const isWanted = (name: string): boolean => names.length === 0 || names.includes
 if (isWanted('types'))
   for (const [module, text] of flatDeclarations(build)) {
     const file = `types/${module}.d.ts`;
-    await records.write(release, file, await formatted(file, text), formatted);
+    writeRecord(release, file, await formatted(file, text));
   }
 await using subject = await Subject.start(build);
 for (const each of interfaces.filter(({ name }) => isWanted(name))) {
@@ -28,5 +28,5 @@ for (const each of interfaces.filter(({ name }) => isWanted(name))) {
   if (problems !== '')
     throw new Error(`${each.name} would pin ${problems}: remove the cause, or add it to its \`problems\``);
   const answered = requests.map((request, at) => ({ request, answer: answers[at] }));
-  await records.write(release, `${each.name}.json`, JSON.stringify(answered), formatted);
+  writeRecord(release, `${each.name}.json`, textOf(answered));
 }

@@ -1,92 +1,66 @@
 /**
- * Reads and writes the interface records of all releases. `<release>/interfaces/hashes.json` lists the files of a
- * release, each with the SHA-256 of its whole text. The directory has their differences from the previous release,
- * and omits the files that have none.
+ * Reads and writes the interface records. `<release>/interfaces/` has a JSON file for each interface, with a list of
+ * requests and the release's responses, and `types/` with its declarations.
  */
-import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { formOf } from './differences.ts';
+import { root } from '../../support/root.ts';
+import { DeclarationFiles } from './declaration-files.ts';
 
-const HASHES = 'hashes.json';
-
-const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex');
-
-/** Formats the text of a file before it is written. */
-type Format = (file: string, text: string) => Promise<string>;
-
-export class Records {
-  readonly #directory: string;
-
-  /** `directory` contains the directories of the releases. */
-  constructor(directory: string) {
-    this.#directory = directory;
-  }
-
-  /** The recorded releases, oldest first. */
-  releases(): string[] {
-    return readdirSync(this.#directory)
-      .filter((name) => existsSync(this.#path(name, HASHES)))
-      .sort((a, b) => Number(a) - Number(b));
-  }
-
-  filesOf(release: string): string[] {
-    return Object.keys(this.#hashesOf(release));
-  }
-
-  /** Returns the whole text of a file. Throws if that does not have its hash. */
-  read(release: string, file: string): string {
-    const text = this.#wholeOf(release, file);
-    if (hashOf(text) !== this.#hashesOf(release)[file])
-      throw new Error(`${file} of release ${release} does not have its hash; see test/released/README.md`);
-    return text;
-  }
-
-  /** Only the newest release can be written, because later ones would change with it. */
-  async write(release: string, file: string, text: string, format: Format): Promise<void> {
-    if (this.releases().some((other) => Number(other) > Number(release)))
-      throw new Error(`release ${release} is not the newest recorded release`);
-    const [form, path] = [formOf(file), this.#path(release, file)];
-    const previous = this.#wholeOf(previousOf(release), file);
-    const difference = form.differenceOf(previous, text);
-    mkdirSync(dirname(path), { recursive: true });
-    if (form.wholeOf(previous, difference) === previous) rmSync(path, { force: true });
-    else writeFileSync(path, await format(path, difference));
-    this.#saveHash(release, file);
-  }
-
-  /** Updates the hashes after a correction. Returns the files whose whole text has changed. */
-  rehash(): string[] {
-    const changed: string[] = [];
-    for (const release of this.releases())
-      for (const [file, hash] of Object.entries(this.#hashesOf(release)))
-        if (hash !== hashOf(this.#wholeOf(release, file))) {
-          this.#saveHash(release, file);
-          changed.push(`${release}/interfaces/${file}`);
-        }
-    return changed;
-  }
-
-  /** Returns an empty text if no release up to this one has the file. */
-  #wholeOf(release: string, file: string): string {
-    if (release === '0') return '';
-    const [previous, path] = [this.#wholeOf(previousOf(release), file), this.#path(release, file)];
-    return existsSync(path) ? formOf(file).wholeOf(previous, readFileSync(path, 'utf8')) : previous;
-  }
-
-  #hashesOf(release: string): Readonly<Record<string, string>> {
-    const path = this.#path(release, HASHES);
-    return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as Record<string, string>) : {};
-  }
-
-  #saveHash(release: string, file: string): void {
-    const hashes = { ...this.#hashesOf(release), [file]: hashOf(this.#wholeOf(release, file)) };
-    writeFileSync(this.#path(release, HASHES), `${JSON.stringify(hashes, Object.keys(hashes).sort(), 2)}\n`);
-  }
-
-  #path(release: string, file: string): string {
-    return join(this.#directory, release, 'interfaces', file);
-  }
+/** A request and the release's response. */
+export interface Answered {
+  readonly request: unknown;
+  readonly answer: unknown;
+  /** If the release's response was wrong: the reason why the record was changed. */
+  readonly corrected?: string;
 }
 
-const previousOf = (release: string): string => String(Number(release) - 1);
+const RELEASED = join(root, 'test', 'released');
+const LINE_CHARS_MAX = 200;
+
+const pathOf = (release: string, file = ''): string => join(RELEASED, release, 'interfaces', file);
+
+/** The releases whose interfaces are recorded, oldest first. */
+export const releases: readonly string[] = readdirSync(RELEASED)
+  .filter((name) => /^\d+$/.test(name) && existsSync(pathOf(name)))
+  .sort((a, b) => Number(a) - Number(b));
+
+/** The names of the interfaces that a release has recorded. */
+export const interfacesOf = (release: string): string[] =>
+  readdirSync(pathOf(release)).flatMap((file) => /^(.*)\.json$/.exec(file)?.[1] ?? []);
+
+export const answersOf = (release: string, name: string): readonly Answered[] =>
+  JSON.parse(readFileSync(pathOf(release, `${name}.json`), 'utf8')) as Answered[];
+
+/** The path of a module's declarations in `typesOf`. */
+export const typesPath = (module: string): string => `/types/${module}.d.ts`;
+
+export const typesOf = (release: string): DeclarationFiles =>
+  new DeclarationFiles((path) => readFileSync(pathOf(release, path), 'utf8'));
+
+export function writeRecord(release: string, file: string, text: string): void {
+  mkdirSync(dirname(pathOf(release, file)), { recursive: true });
+  writeFileSync(pathOf(release, file), text);
+}
+
+/** The text of a record. Each request begins a line, and has only that line if its response fits. */
+export function textOf(answered: readonly Answered[]): string {
+  const items = JSON.parse(JSON.stringify(answered)) as unknown[];
+  return `[\n${items.map((item) => `  ${wrapped(item, '  ')}`).join(',\n')}\n]\n`;
+}
+
+/** Formats a JSON value. If it is too long for a line, its members fill as few lines as possible. */
+function wrapped(value: unknown, indent: string, name = ''): string {
+  const line = name + JSON.stringify(value, null, 1).replaceAll(/\n */g, ' ');
+  if (typeof value !== 'object' || value === null || indent.length + line.length <= LINE_CHARS_MAX)
+    return line;
+  const [isList, inner] = [Array.isArray(value), `${indent}  `];
+  const lines: string[] = [];
+  for (const [key, member] of Object.entries(value)) {
+    const text = wrapped(member, inner, isList ? '' : `${JSON.stringify(key)}: `);
+    const joined = `${lines.at(-1)}, ${text}`;
+    if (lines.length > 0 && joined.length <= LINE_CHARS_MAX) lines[lines.length - 1] = joined;
+    else lines.push(inner + text);
+  }
+  return `${name}${isList ? '[' : '{'}\n${lines.join(',\n')}\n${indent}${isList ? ']' : '}'}`;
+}

@@ -52,7 +52,7 @@ dbfilename data.rdb
 save 900 1
 `;
 
-/** The directives that have an effect from release 6. */
+/** The directives of a later start. */
 const LATER_CONFIGURATION = `aclfile users.acl
 rename-command KEYS names
 databases 32

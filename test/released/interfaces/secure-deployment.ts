@@ -66,7 +66,7 @@ export class Deployment {
     return { cwd, env: { HOME: this.cwd, ...variablesOf(read(join(cwd, 'environment')).split('\n')) } };
   }
 
-  /** From release 5, the unit in a bundle only runs `kvraft install`. Returns the one that this would install, with local paths. */
+  /** The unit in a server's bundle only runs `kvraft install`. Returns the one that this would install, with local paths. */
   #unitOf(name: string): string {
     const unit = read(this.path(name));
     if (!/^ExecStart=.* kvraft install %Y$/m.test(unit)) return unit;

@@ -159,7 +159,6 @@ root> ACL LOG 1 # fields; root> ACL USERS # names; root> ACL GETUSER ${bob.user}
 export const users: Interface<Step> = {
   name: 'users',
   users: 'clusters with authentication or quotas',
-  follows: ['text-protocol', 'etcd-grpc'],
   requests: () => steps,
   open: openSteps,
 };

@@ -4,7 +4,7 @@ import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Client } from 'kvraft';
 import { commandIn, kvraftIn } from '../../support/command.ts';
-import { lost } from '../interfaces/releases.ts';
+import { lost } from '../interfaces/lost.ts';
 import { observeData, type Read } from './cluster-state.ts';
 import { ServedFolders, type Ports } from './served.ts';
 import { sha256 } from './shown.ts';
