@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CHECKOUT } from './behavior/file.ts';
+import { root } from '../support/root.ts';
 
 const RELEASE = String.raw`release(?:\(\)|\.current| \?\? \d+\))?`;
 const OPERATOR = String.raw`\s*(?:[<>]=?|[=!]==)\s*`;
@@ -22,7 +22,7 @@ test('the search for numeric release comparisons finds their usual forms', () =>
 });
 
 test('the sources name a feature instead of comparing a release with a number', () => {
-  const sources = join(CHECKOUT, 'src');
+  const sources = join(root, 'src');
   const found = readdirSync(sources, { recursive: true, encoding: 'utf8' })
     .filter((file) => /(?<!\.test)\.tsx?$/.test(file))
     .flatMap((file) =>

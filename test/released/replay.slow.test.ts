@@ -1,33 +1,30 @@
-/** The logs of every release must replay to the same replies, records and state hashes as in a released build. */
+/** The logs of a supported release must replay to the same replies, records and state hashes as in a released build. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '#dist/base/prng.js';
 import { encodeCommand } from '#dist/state/commands.js';
+import type { KvOptions } from '#dist/state/options.js';
 import { set } from '../support/state/kv.ts';
 import { table } from '#dist/api/operations.js';
 import type { Op } from '#dist/api/ops.js';
 import { oneKey, type Comparison, type TransactionStep } from '#dist/api/transaction.js';
 import { allOf, everything } from '../support/state/txn/transactions.ts';
-import { finalReleases, RELEASE_2, releasedBuild, whyNotBuildable } from '../support/released.ts';
+import { finalReleases, newestRelease, releasedBuild, whyNotBuildable } from '../support/released.ts';
 import { drawOptions, RandomLog } from './replay/random-log.ts';
 import { loadReleased, Twins, type Released } from './replay/twins.ts';
 
-const skip = whyNotBuildable(RELEASE_2);
+const skip = whyNotBuildable(newestRelease.commit);
 const SEEDS = 100;
 const ENTRIES = 150;
 
-const load = async (release = 2, commit = RELEASE_2): Promise<Released> =>
+const load = async ({ release, commit } = newestRelease): Promise<Released> =>
   loadReleased(release, await releasedBuild(commit));
 
-/** Of four logs, one stays at the release before that of the build, one upgrades halfway, and two start at the build's. */
 function replay(released: Released, seed: number): Twins {
   const twins = new Twins(released, drawOptions(createPrng(-seed)));
   const log = new RandomLog(seed, twins);
-  const upgradeAt = [Infinity, ENTRIES / 2, 0, 0][seed % 4];
-  if (released.release > 2) log.upgrade(released.release - 1);
   for (let entry = 0; entry < ENTRIES; entry++) {
     try {
-      if (entry === upgradeAt) log.upgrade(released.release);
       log.advance();
     } catch (cause) {
       throw new Error(`seed ${seed} differs at entry ${entry}`, { cause });
@@ -37,9 +34,9 @@ function replay(released: Released, seed: number): Twins {
   return twins;
 }
 
-for (const { release, commit } of finalReleases.slice(1)) {
-  const name = `random logs of releases ${release - 1} and ${release} replay as in the released build`;
-  test(name, { skip: whyNotBuildable(commit) }, async () => replayAll(await load(release, commit)));
+for (const each of finalReleases) {
+  const name = `random logs of release ${each.release} replay as in the released build`;
+  test(name, { skip: whyNotBuildable(each.commit) }, async () => replayAll(await load(each)));
 }
 
 function replayAll(released: Released): void {
@@ -48,13 +45,11 @@ function replayAll(released: Released): void {
 
   const limits = ['deferred', 'too-large', 'quota-exceeded', 'reply-too-large', 'lease-not-found'];
   const required = [
-    ...table
-      .filter(({ release }) => release <= released.release)
-      .flatMap(({ name, hasKey }) =>
-        (hasKey ? ['plain', 'atomic'] : ['plain']).map(
-          (kind) => `${kind} ${name} ${name === 'delete' ? 'deleted' : 'ok'}`,
-        ),
+    ...table.flatMap(({ name, hasKey }) =>
+      (hasKey ? ['plain', 'atomic'] : ['plain']).map(
+        (kind) => `${kind} ${name} ${name === 'delete' ? 'deleted' : 'ok'}`,
       ),
+    ),
     ...[...limits, 'not-found', 'not-applied'].map((status) => `plain transaction ${status}`),
     ...['plain', 'atomic'].flatMap((kind) =>
       [
@@ -76,10 +71,14 @@ function replayAll(released: Released): void {
 
 test('the comparison detects a machine whose rewrite budget differs', { skip }, async () => {
   const released = await load();
+  const raised = (options: Partial<KvOptions> = {}): Partial<KvOptions> => ({
+    ...options,
+    rewrittenBytesMax: (options.rewrittenBytesMax ?? 0) + 1,
+  });
   const planted: Released = {
     ...released,
-    open: (options, storage) =>
-      released.open({ ...options, rewrittenBytesMax: (options.rewrittenBytesMax ?? 0) + 1 }, storage),
+    open: (options, storage) => released.open(raised(options), storage),
+    found: (release, options) => released.found(release, raised(options)),
   };
   assert.throws(() => {
     for (let seed = 1; seed <= SEEDS; seed++) replay(planted, seed);
@@ -88,7 +87,6 @@ test('the comparison detects a machine whose rewrite budget differs', { skip }, 
 
 test('transactions reach the scan limit at the same key as in the released build', { skip }, async () => {
   const twins = new Twins(await load(), {});
-  twins.upgrade(2, 0);
   twins.apply(encodeCommand({ command: 'register' }), 0);
   let number = 0;
   const statusOf = (...ops: Op[]): string | undefined => {

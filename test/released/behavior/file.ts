@@ -1,9 +1,9 @@
 /** The record is JSON, compressed with Brotli. It contains the encoded log commands, so checking it needs no generator. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
 import { RELEASE } from '#dist/common/releases.js';
+import { root } from '../../support/root.ts';
 import type { Outcome } from './observer.ts';
 
 export interface Step extends Outcome {
@@ -11,8 +11,8 @@ export interface Step extends Outcome {
   readonly command: string;
   readonly stampMs: number;
   readonly beginsEntry: boolean;
-  /** The index of the log entry, which seeds random commands. From release 4. */
-  readonly index?: number;
+  /** The index of the log entry, which seeds random commands. */
+  readonly index: number;
 }
 
 export interface BehaviorRecord {
@@ -22,11 +22,8 @@ export interface BehaviorRecord {
   readonly logs: Readonly<Record<string, readonly Step[]>>;
 }
 
-/** The checkout that this file was built in. */
-export const CHECKOUT = fileURLToPath(new URL('../../../..', import.meta.url));
-
 const pathOf = (release: number): string =>
-  join(CHECKOUT, 'test', 'released', String(release), 'redis-behavior.json.br');
+  join(root, 'test', 'released', String(release), 'redis-behavior.json.br');
 
 /** A release is recorded before its commit is known, so the newest record counts as soon as it exists. */
 export const isRecorded = (release: number): boolean => release < RELEASE || existsSync(pathOf(release));

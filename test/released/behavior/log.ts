@@ -1,5 +1,4 @@
 import type { Op } from '#dist/api/ops.js';
-import { supports } from '#dist/common/releases.js';
 import { encodeCommand, type Command } from '#dist/state/commands.js';
 import type { Step } from './file.ts';
 import type { Apply } from './observer.ts';
@@ -15,16 +14,14 @@ export class RecordedLog {
   /** The version of users and roles that batches carry, and the id of their sender. */
   access: { readonly user: number; readonly version: number } | undefined;
   readonly #apply: Apply;
-  readonly #hasIndexes: boolean;
   readonly #pauseMs: () => number;
   #index = 0;
 
   /** `pauseMs` returns the log time between two entries. */
-  constructor(apply: Apply, release: number, pauseMs: () => number) {
+  constructor(apply: Apply, pauseMs: () => number) {
     this.#apply = apply;
-    this.#hasIndexes = supports(release, 'growingWorkBudget');
     this.#pauseMs = pauseMs;
-    if (supports(release, 'clusterClock')) this.setClock(0, true);
+    this.setClock(0, true);
     this.append({ command: 'register' });
   }
 
@@ -47,7 +44,7 @@ export class RecordedLog {
       this.#index++;
     }
     const bytes = Buffer.from(encodeCommand(command));
-    const position = { stampMs: this.stampMs, beginsEntry, ...(this.#hasIndexes && { index: this.#index }) };
+    const position = { stampMs: this.stampMs, beginsEntry, index: this.#index };
     const text = bytes.toString('latin1');
     const outcome = this.#apply(bytes, position.stampMs, beginsEntry, position.index);
     this.steps.push({ command: text, ...position, ...outcome });

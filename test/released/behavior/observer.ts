@@ -1,11 +1,10 @@
 /** Applies log commands to the state machine of any build, and observes what all replicas must agree on. */
 import { createHash } from 'node:crypto';
 import type { OpResult } from '#dist/api/replies.js';
-import type { KvStateMachine } from '#dist/state/machine/machine.js';
-import type { MemoryStorage } from '#dist/state/values/memory-storage.js';
 import type { RedisExecutor } from '#dist/state/redis/executor.js';
 import type { Work } from '#dist/state/redis/work.js';
 import { moduleOf } from '../../support/built-module.ts';
+import { machinesOf } from '../machines.ts';
 
 /** The effects of one log command. */
 export interface Outcome {
@@ -17,7 +16,7 @@ export interface Outcome {
   readonly hash: string;
 }
 
-export type Apply = (command: Uint8Array, stampMs: number, beginsEntry: boolean, index?: number) => Outcome;
+export type Apply = (command: Uint8Array, stampMs: number, beginsEntry: boolean, index: number) => Outcome;
 
 const SHOWN_BYTES_MAX = 40;
 
@@ -50,19 +49,10 @@ async function meterWork(build: string): Promise<number[]> {
 
 /** Returns a function that opens an empty state machine of the build at a cluster version. Call it once per process. */
 export async function observe(build: string): Promise<(release: number) => Apply> {
-  const machines = await moduleOf<{ KvStateMachine: typeof KvStateMachine }>(
-    build,
-    'state/machine/machine.js',
-  );
-  const storages = await moduleOf<{ MemoryStorage: typeof MemoryStorage }>(
-    build,
-    'state/values/memory-storage.js',
-  );
+  const machines = await machinesOf(build);
   const charged = await meterWork(build);
   return (release) => {
-    const machine = new machines.KvStateMachine(new storages.MemoryStorage());
-    machine.load();
-    machine.upgrade(release, 0);
+    const { machine } = machines.found(release);
     return (command, stampMs, beginsEntry, index) => {
       const reply = machine.apply(command, stampMs, beginsEntry, index);
       const replies = reply.status === 'ok' ? reply.results.map(describeResult) : [reply.status];

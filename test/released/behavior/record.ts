@@ -9,7 +9,7 @@ import { moduleOf } from '../../support/built-module.ts';
 import { writeRecord, type Step } from './file.ts';
 import { ORIGIN, RecordedLog } from './log.ts';
 import { isSuccess, observe } from './observer.ts';
-import { scenariosOf } from './scenarios.ts';
+import { scenarios } from './scenarios.ts';
 
 const [directory, releaseText] = process.argv.slice(2);
 assert(directory !== undefined && releaseText !== undefined, 'usage: record.js <built checkout> <release>');
@@ -50,7 +50,7 @@ class Log {
       hasOnlyIntegers: false,
       mistakes: 0.1,
     });
-    this.#log = new RecordedLog(open(release), release, () => this.#prng.below(10));
+    this.#log = new RecordedLog(open(release), () => this.#prng.below(10));
     this.#log.batch([this.#request(['sadd', 'pool', ...Array.from({ length: 120 }, (_, i) => String(i))])]);
   }
 
@@ -145,8 +145,8 @@ for (const [group, rows] of Object.entries(commandGroups))
     for (const row of rows) log.cover(row.name);
     logs[`${group} commands with ${name} collections`] = log.steps;
   }
-for (const [name, write] of Object.entries(scenariosOf(release))) {
-  const log = new RecordedLog(open(release), release, () => 1);
+for (const [name, write] of Object.entries(scenarios)) {
+  const log = new RecordedLog(open(release), () => 1);
   write(log);
   logs[name] = log.steps;
 }

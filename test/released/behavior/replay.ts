@@ -2,12 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Op } from '#dist/api/ops.js';
-import { releaseOf } from '#dist/common/releases.js';
+import { OLDEST_RELEASE } from '#dist/common/releases.js';
 import { decodeCommand } from '#dist/state/commands.js';
-import { CHECKOUT, isRecorded, readRecord, type BehaviorRecord, type Step } from './file.ts';
+import { root } from '../../support/root.ts';
+import { isRecorded, readRecord, type BehaviorRecord, type Step } from './file.ts';
 import { observe, type Outcome } from './observer.ts';
 
-const open = await observe(CHECKOUT);
+const open = await observe(root);
 
 const bytesOf = ({ command }: Step): Buffer => Buffer.from(command, 'latin1');
 
@@ -41,27 +42,20 @@ function firstDifference(step: Step, release: number, actual: Outcome): string |
 
 /** The record of each release, oldest first. */
 export const behaviorRecords = new Map<number, BehaviorRecord>();
-for (let release = releaseOf('redis'); isRecorded(release); release++)
+for (let release = OLDEST_RELEASE; isRecorded(release); release++)
   behaviorRecords.set(release, readRecord(release));
 
-/** Each of these logs exhausts a large limit, which takes seconds. */
+/** Each of these logs exhausts a large limit, which takes too long for the quick tier. */
 const LARGE_LOGS = [
   'the SCAN cursors of scripts',
   'subscription counts, and INFO and PUBSUB in scripts',
   'requests that exceed the memory of the smallest member',
 ];
 
-/** The quick tier has the logs of the newest release but the large ones, and every command of the previous release and of the first. */
-function tierOf(release: number, name: string): 'quick' | 'slow' {
-  if (!behaviorRecords.has(release + 1)) return LARGE_LOGS.includes(name) ? 'slow' : 'quick';
-  const isBetween = behaviorRecords.has(release - 1) && behaviorRecords.has(release + 2);
-  return !isBetween && name.endsWith('with small collections') ? 'quick' : 'slow';
-}
-
 export function testLogs(tier: 'quick' | 'slow'): void {
   for (const [release, { logs }] of behaviorRecords)
     for (const [name, steps] of Object.entries(logs))
-      if (tierOf(release, name) === tier)
+      if (LARGE_LOGS.includes(name) === (tier === 'slow'))
         test(`${name} have the replies, work and state hashes of release ${release}`, () =>
           replay(release, steps));
 }

@@ -1,11 +1,10 @@
-/** Logs for the features from release 4 on that generated commands do not reach. */
+/** Logs for the features that generated commands do not reach. */
 import assert from 'node:assert/strict';
 import type { AccessChange } from '#dist/api/access-change.js';
 import type { Op } from '#dist/api/ops.js';
 import { IMPORT, IMPORTER_STATES } from '#dist/api/redis/import.js';
 import type { RedisRequest } from '#dist/api/redis/request.js';
 import { passwordSetOf } from '#dist/common/password-hash.js';
-import { releaseOf, supports } from '#dist/common/releases.js';
 import { AWAITING_RESTORE } from '#dist/state/access/access.js';
 import { StateBackup } from '#dist/state/backup/backup.js';
 import { SERVER, type ManagingCommand } from '#dist/state/commands.js';
@@ -415,7 +414,6 @@ function restoreUsers(
   saved = [...administrator('ada', 'a'), ENABLE],
 ): void {
   const source = open();
-  source.machine.upgrade(releaseOf('replacedUsers'), 0);
   new Client(source.machine).batch(
     0,
     saved.map((each) => ({ op: 'access', change: each })),
@@ -611,7 +609,23 @@ function reportImport(log: RecordedLog): void {
 
 type Scenarios = Readonly<Record<string, (log: RecordedLog) => void>>;
 
-const ofRelease6: Scenarios = {
+/** By the subject of their test's name. */
+export const scenarios: Scenarios = {
+  'commands around moves of the clock': moveClock,
+  'requests that exceed replicated settings': exhaustBudgets,
+  'commands on paged strings, dense HyperLogLogs and trimmed collections': changeLargeValues,
+  'commands on long, hidden and leased keys': useManyKeys,
+  'writes under quotas, a full disk and alarms': refuseWrites,
+  'the requests of a live import': importLive,
+  'scripts of a user with denied commands': denyCommands,
+  'commands after a clock that was set back': setClockBack,
+  'writes under quotas that evict': evictKeys,
+  'the SCAN cursors of scripts': scanInScripts,
+  'subscription counts, and INFO and PUBSUB in scripts': countSubscribers,
+  'requests that exceed the memory of the smallest member': limitMemory,
+  'batches whose replies fill their pool': boundReplies,
+  'the uses of tokens and the notes of backups': noteTokensAndBackups,
+  ...restores,
   'commands on hashes whose fields expire': expireFields,
   'scripts of users with ACL rules, and with allowed and renamed commands': applyRules,
   'commands and flushes in further databases': useFurtherDatabases,
@@ -620,31 +634,3 @@ const ofRelease6: Scenarios = {
   'functions and scripts, also above maxmemory': callFunctions,
   'the reports of a live import': reportImport,
 };
-
-const ofRelease5: Scenarios = {
-  'commands after a clock that was set back': setClockBack,
-  'writes under quotas that evict': evictKeys,
-  'the SCAN cursors of scripts': scanInScripts,
-  'subscription counts, and INFO and PUBSUB in scripts': countSubscribers,
-  'requests that exceed the memory of the smallest member': limitMemory,
-  'batches whose replies fill their pool': boundReplies,
-  'the uses of tokens and the notes of backups': noteTokensAndBackups,
-};
-
-const ofRelease4: Scenarios = {
-  'commands around moves of the clock': moveClock,
-  'requests that exceed replicated settings': exhaustBudgets,
-  'commands on paged strings, dense HyperLogLogs and trimmed collections': changeLargeValues,
-  'commands on long, hidden and leased keys': useManyKeys,
-  'writes under quotas, a full disk and alarms': refuseWrites,
-  'the requests of a live import': importLive,
-  'scripts of a user with denied commands': denyCommands,
-};
-
-/** The scenarios that a release supports, by the subject of their test's name. */
-export const scenariosOf = (release: number): Scenarios => ({
-  ...(supports(release, 'clusterClock') && ofRelease4),
-  ...(supports(release, 'eviction') && ofRelease5),
-  ...(supports(release, 'replacedUsers') && restores),
-  ...(supports(release, 'fieldExpiry') && ofRelease6),
-});

@@ -1,7 +1,6 @@
 /** Seeded logs of commands, drawn so that they often reach every limit of the state machine. */
 import { createPrng, type Prng } from '#dist/base/prng.js';
 import { passwordSetOf } from '#dist/common/password-hash.js';
-import { supports } from '#dist/common/releases.js';
 import type { AccessChange } from '#dist/api/access-change.js';
 import { BACKUP_TOPICS } from '#dist/api/backup-notes.js';
 import { EVICTION_POLICIES } from '#dist/api/eviction-policies.js';
@@ -33,7 +32,7 @@ export function drawOptions(prng: Prng): Partial<KvOptions> {
     leasesMax: 4,
     expiredKeysMax: 1 + prng.below(3),
     purgedRecordsMax: 1 + prng.below(3),
-    // Earlier releases have no pools. A reply counts 256 bytes, 32 for each operation, and its values.
+    // A reply counts 256 bytes, 32 for each operation, and its values.
     ...(prng.chance(0.5) && {
       pooledReplyBytesMax: [400, 500],
       replyPoolBytes: [4_000, 400, 400],
@@ -46,7 +45,7 @@ export class RandomLog {
   readonly #prng: Prng;
   readonly #twins: Twins;
   readonly #draws: Draws;
-  readonly #redis: RedisCommands | null;
+  readonly #redis: RedisCommands;
   #stampMs = 0;
   #session = 0;
   #number = 0;
@@ -57,15 +56,12 @@ export class RandomLog {
     const prng = createPrng(seed);
     this.#prng = prng;
     this.#twins = twins;
-    const ttls = this.#hasRelease6 && { hasShortTtls: seed % 3 === 0 };
-    this.#redis =
-      twins.release < 3 ? null : new RedisCommands(prng, { memberBytes: prng.below(90), ...ttls });
+    this.#redis = new RedisCommands(prng, { memberBytes: prng.below(90), hasShortTtls: seed % 3 === 0 });
     this.#draws = {
       key: () => this.#pick(KEYS),
       value: () => this.#value(),
       change: () => this.#change(),
       redis: () => this.#redisRequest(),
-      // Too new for release 2, where both builds must reject the batch.
       clientName: () => (prng.chance(0.1) ? 'mailer' : ''),
       transaction: () => (prng.chance(0.02) ? null : this.#transaction(2)),
       flags: () => prng.below(3),
@@ -77,10 +73,6 @@ export class RandomLog {
     };
     const reply = twins.apply(encodeCommand({ command: 'register' }), 0);
     if (reply.status === 'registered') this.#session = reply.session;
-  }
-
-  upgrade(release: number): void {
-    this.#twins.upgrade(release, this.#stampMs);
   }
 
   /** Applies one entry. */
@@ -100,9 +92,9 @@ export class RandomLog {
 
   #command(): Uint8Array {
     const prng = this.#prng;
-    if (this.#hasRelease4 && prng.chance(0.04)) return encodeCommand(this.#commandOfRelease4());
-    if (this.#hasRelease5 && prng.chance(0.06)) return encodeCommand(this.#commandOfRelease5());
-    if (this.#hasRelease6 && prng.chance(0.03)) return encodeCommand(this.#commandOfRelease6());
+    if (prng.chance(0.04)) return encodeCommand(this.#maintenanceCommand());
+    if (prng.chance(0.06)) return encodeCommand(this.#serverCommand());
+    if (prng.chance(0.03)) return encodeCommand(this.#diskLimitCommand());
     if (prng.chance(0.07)) return this.#twins.machine.deadlineCommand(this.#stampMs);
     if (prng.chance(0.01)) return encodeCommand({ command: 'compact', version: this.#version() });
     if (prng.chance(0.05) && this.#lastBatch !== null) return this.#lastBatch;
@@ -113,12 +105,7 @@ export class RandomLog {
     return bytes;
   }
 
-  get #hasRelease4(): boolean {
-    return supports(this.#twins.release, 'clusterClock');
-  }
-
-  /** These are also drawn before the upgrade, where both builds must reject them. */
-  #commandOfRelease4(): Command {
+  #maintenanceCommand(): Command {
     const prng = this.#prng;
     const { version, access } = this.#twins.machine;
     const managing = access.version > 0 ? { access: access.version } : {};
@@ -136,7 +123,7 @@ export class RandomLog {
     ]);
   }
 
-  #changeOfRelease4(): AccessChange {
+  #clusterChange(): AccessChange {
     const type = this.#pick(['NOSPACE', 'CORRUPT']);
     return this.#pick<AccessChange>([
       { action: 'set-alarm', type, member: 1, on: this.#prng.chance(0.2) },
@@ -149,11 +136,7 @@ export class RandomLog {
     ]);
   }
 
-  get #hasRelease5(): boolean {
-    return supports(this.#twins.release, 'eviction');
-  }
-
-  #commandOfRelease5(): Command {
+  #serverCommand(): Command {
     const prng = this.#prng;
     const { machine } = this.#twins;
     const managing = machine.access.version > 0 ? { access: machine.access.version } : {};
@@ -177,7 +160,7 @@ export class RandomLog {
     ]);
   }
 
-  #changeOfRelease5(): AccessChange {
+  #evictionOrTokenChange(): AccessChange {
     const evict = this.#pick(EVICTION_POLICIES);
     const token = { token: this.#pick(TOKENS), hash: 'aGFzaA==', ttlMs: 0, label: 'mailer' };
     return this.#pick<AccessChange>([
@@ -188,11 +171,7 @@ export class RandomLog {
     ]);
   }
 
-  get #hasRelease6(): boolean {
-    return supports(this.#twins.release, 'fieldExpiry');
-  }
-
-  #commandOfRelease6(): Command {
+  #diskLimitCommand(): Command {
     const bytes = this.#pick([0, 1 + this.#prng.below(300)]);
     return this.#pick<Command>([
       { command: 'expire', changeBytesMax: bytes },
@@ -200,7 +179,7 @@ export class RandomLog {
     ]);
   }
 
-  #changeOfRelease6(): AccessChange {
+  #rulesOrHistoryChange(): AccessChange {
     const prng = this.#prng;
     const rules = ['~a*', '%R~*', '&news', '+@all', '-keys'].filter(() => prng.chance(0.5));
     const password = passwordSetOf('c2FsdA==', this.#pick(['any', [], ['aGFzaA==', 'b3RoZXI=']] as const));
@@ -236,19 +215,16 @@ export class RandomLog {
       if (prng.chance(0.4)) return { op: 'append', key, value: value.subarray(0, 5), when: 'always' };
       return { op: 'set', key, value, flags: 0, ttlMs: this.#pick([0, 0, 30]), when: 'always' };
     }
-    // A few operations are too new for the cluster version, but none is too new for the released build.
-    const release = prng.chance(0.01) ? this.#twins.release : this.#twins.machine.release;
-    const rows = table.filter((row) => row.release <= release && (row.hasKey || !isAtomic));
+    const rows = table.filter((row) => row.hasKey || !isAtomic);
     const large = rows.filter(({ name }) => name === 'transaction' || name === 'redis');
     const row = this.#pick(large.length > 0 && prng.chance(0.3 * large.length) ? large : rows);
     return row.name === 'flush' && prng.chance(0.8) ? this.#op(isAtomic) : drawOp(prng, row, this.#draws);
   }
 
-  #redisRequest(): RedisRequest | null {
+  #redisRequest(): RedisRequest {
     const redis = this.#redis;
-    if (redis === null) return null;
     const origin = { user: '', epochMs: EPOCH_MS, isLeader: true };
-    const database = this.#hasRelease6 && this.#prng.chance(0.1) ? 16 : 0;
+    const database = this.#prng.chance(0.1) ? 16 : 0;
     const request = { database, resp: this.#pick([2, 3]), origin };
     if (this.#prng.chance(0.85)) return { ...request, commands: [redis.next()] };
     return { ...request, commands: [...redis.growth().slice(0, 20), redis.next()], watched: [] };
@@ -256,9 +232,9 @@ export class RandomLog {
 
   #change(): AccessChange | null {
     const prng = this.#prng;
-    if (this.#hasRelease4 && prng.chance(0.25)) return this.#changeOfRelease4();
-    if (this.#hasRelease5 && prng.chance(0.3)) return this.#changeOfRelease5();
-    if (this.#hasRelease6 && prng.chance(0.3)) return this.#changeOfRelease6();
+    if (prng.chance(0.25)) return this.#clusterChange();
+    if (prng.chance(0.3)) return this.#evictionOrTokenChange();
+    if (prng.chance(0.3)) return this.#rulesOrHistoryChange();
     const prefix = this.#pick(PREFIXES);
     return this.#pick<AccessChange | null>([
       { action: 'set-quota', prefix, keys: 1 + prng.below(5) },

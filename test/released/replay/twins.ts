@@ -1,42 +1,28 @@
 /** Runs the current state machine and that of a released build side by side. They must agree after each command. */
 import assert from 'node:assert/strict';
 import { decodeCommand } from '#dist/state/commands.js';
-import { open, type Opened } from '../../support/state/kv.ts';
+import { root } from '../../support/root.ts';
+import { SpoilingStorage, type Opened } from '../../support/state/kv.ts';
 import type { KvStateMachine } from '#dist/state/machine/machine.js';
-import type { MemoryStorage } from '#dist/state/values/memory-storage.js';
 import { namespaces, prefixRange } from '#dist/state/format/namespaces.js';
 import type { Op } from '#dist/api/ops.js';
 import type { KvOptions } from '#dist/state/options.js';
 import { encodeResults, type Reply } from '#dist/api/replies.js';
 import { decodeResult } from '#dist/api/transaction-codec.js';
 import { moduleOf } from '../../support/built-module.ts';
+import { machinesOf, type Machines } from '../machines.ts';
+
+const today = await machinesOf(root);
 
 /** The parts of a released build that are compared. Their signatures have not changed. */
-export interface Released {
+export interface Released extends Machines {
   readonly release: number;
-  readonly open: (options: Partial<KvOptions>, storage?: MemoryStorage) => Opened;
   readonly encodeResults: typeof encodeResults;
 }
 
 export async function loadReleased(release: number, build: string): Promise<Released> {
-  const machines = await moduleOf<{ KvStateMachine: typeof KvStateMachine }>(
-    build,
-    'state/machine/machine.js',
-  );
-  const storages = await moduleOf<{ MemoryStorage: typeof MemoryStorage }>(
-    build,
-    'state/values/memory-storage.js',
-  );
   const replies = await moduleOf<Pick<Released, 'encodeResults'>>(build, 'api/replies.js');
-  return {
-    release,
-    encodeResults: replies.encodeResults,
-    open(options, storage = new storages.MemoryStorage()) {
-      const machine = new machines.KvStateMachine(storage, options);
-      machine.load();
-      return { machine, storage };
-    },
-  };
+  return { release, encodeResults: replies.encodeResults, ...(await machinesOf(build)) };
 }
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
@@ -61,13 +47,8 @@ export class Twins {
   constructor(released: Released, options: Partial<KvOptions>) {
     this.#released = released;
     this.#options = options;
-    this.#old = released.open(options);
-    this.#today = open(options);
-  }
-
-  /** The release of the released build. */
-  get release(): number {
-    return this.#released.release;
+    this.#old = released.found(released.release, options);
+    this.#today = today.found(released.release, options, new SpoilingStorage());
   }
 
   get machine(): KvStateMachine {
@@ -86,14 +67,10 @@ export class Twins {
     }
     this.#compare(prefixRange(namespaces.record));
     // After a TTL is extended, a running machine can keep its earlier deadline.
-    const [today, old] = [this.#today, this.#old].map(({ machine }) => machine.nextDeadlineMs() ?? Infinity);
-    assert.ok(today! <= old!, `the next deadline is ${today}, but was ${old}`);
+    const [now, old] = [this.#today, this.#old].map(({ machine }) => machine.nextDeadlineMs() ?? Infinity);
+    assert.ok(now! <= old!, `the next deadline is ${now}, but was ${old}`);
     assert.deepEqual(deadlineOf(this.#today, stampMs), deadlineOf(this.#old, stampMs));
     return reply;
-  }
-
-  upgrade(release: number, stampMs: number): void {
-    for (const { machine } of [this.#old, this.#today]) machine.upgrade(release, stampMs);
   }
 
   /** Compares everything that is stored, including sessions and the history. */
@@ -105,7 +82,7 @@ export class Twins {
   restart(): void {
     this.save();
     this.#old = this.#released.open(this.#options, this.#old.storage);
-    this.#today = open(this.#options, this.#today.storage);
+    this.#today = today.open(this.#options, this.#today.storage);
     assert.equal(this.machine.nextDeadlineMs(), this.#old.machine.nextDeadlineMs());
   }
 

@@ -14,7 +14,7 @@ export interface Opened {
 }
 
 /** Always overwrites a value that was read with `forUpdate`, as the real store does when the next value fits. */
-class SpoilingStorage extends MemoryStorage {
+export class SpoilingStorage extends MemoryStorage {
   readonly #readForUpdate = new Map<string, Uint8Array>();
 
   override get(key: string, forUpdate = false): Uint8Array | undefined {
