@@ -1,4 +1,4 @@
-// `node scripts/rolling-upgrade.mjs [--keys 1000000] [--engine primary-backup] [--from 1]`: upgrades real servers under
+// `node scripts/rolling-upgrade.mjs [--keys 1000000] [--engine primary-backup] [--from 6]`: upgrades real servers under
 // load, from a release (by default the latest) to this checkout.
 import { join } from 'node:path';
 import { build, install, run } from './build.mjs';

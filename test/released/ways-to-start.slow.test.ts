@@ -7,7 +7,7 @@ import { after, test } from 'node:test';
 import { kvraftIn, Program } from '../support/command.ts';
 import { freePorts } from '../support/ports.ts';
 import { executableOf, until } from '../support/processes.ts';
-import { newestRelease, RELEASE_5, releasedBuild, whyNotBuildable } from '../support/released.ts';
+import { newestRelease, releasedBuild, whyNotBuildable } from '../support/released.ts';
 import { root } from '../support/root.ts';
 
 const skip = whyNotBuildable(newestRelease.commit);
@@ -111,30 +111,6 @@ test('redis-server keeps its data and its token, and can be rolled back', { skip
     assert.match(await run(cwd, 'incr starts'), new RegExp(`^${at + 1}\\b`));
   }
   assert.ok(existsSync(join(cwd, 'kvraft', 'server-0', 'cluster-record.json')));
-});
-
-test('redis-server reports the directives that wait for the end of an upgrade', { skip }, async () => {
-  const cwd = mkdtempSync(join(parent, 'redis-'));
-  const [port] = await freePorts(1);
-  {
-    const older = await releasedBuild(RELEASE_5);
-    await using _ = await start(
-      older,
-      cwd,
-      `redis-server --bind 127.0.0.1 --port ${port}`,
-      /Ready to accept/,
-    );
-  }
-  const newer = '--rename-command CONFIG secret --user app on >password ~app:* +@all';
-  await using _ = await start(
-    root,
-    cwd,
-    `redis-server --bind 127.0.0.1 --port ${port} ${newer}`,
-    /Ready to accept/,
-  );
-  const status = await run(cwd, 'status');
-  assert.match(status, /the renamed command config is disabled until/);
-  assert.match(status, /the user app cannot run .* until/);
 });
 
 test('servers and commands find members that no configuration lists', { skip }, async () => {

@@ -1,4 +1,4 @@
-/** `test/released/mixed/` has the other releases, the other engine, and rollbacks. */
+/** `test/released/mixed/` has the other engine, and longer scenarios. */
 import { test } from 'node:test';
 import { rollingUpgrade, shortPlan } from '../released/mixed/rolling-upgrade.ts';
 import { earlierReleases, whyNotBuildable } from '../support/released.ts';

@@ -1,4 +1,4 @@
-/** The calls that the client has gained since 0.2.0 use only requests that every release has. */
+/** This build's client works with the servers of a supported release. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
@@ -9,7 +9,7 @@ import { releasedBuild, finalReleases, whyNotBuildable } from '../../support/rel
 
 for (const { release, commit } of finalReleases) {
   test(
-    `the client's newer calls work with a server of release ${release}`,
+    `the client's calls work with a server of release ${release}`,
     { skip: whyNotBuildable(commit) },
     async () => {
       await using cluster = await ProcessCluster.create(1);

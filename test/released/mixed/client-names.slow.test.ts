@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { supports } from '#dist/common/releases.js';
 import { connect } from '#dist/client/index.js';
 import type { HoldingPage } from '#dist/api/http/holders.js';
 import { freePorts } from '../../support/ports.ts';
@@ -41,14 +40,11 @@ for (const { release, commit } of finalReleases) {
     assert.ok((await ofOld.get('b'))?.ttl, 'the older server knows the lease');
     await cluster.converged();
 
-    const knowsNames = supports(release, 'leaseClientNames');
     const { rows } = JSON.parse(await read(NEW, 'holders?what=leases')) as HoldingPage;
     assert.deepEqual(
       rows.map(({ clientName }) => clientName),
-      [knowsNames ? `client of ${OLD}` : null, `client of ${NEW}`],
+      [`client of ${OLD}`, `client of ${NEW}`],
     );
     await until('a request has a name', async () => (await read(NEW, 'slow')).includes(`client of ${NEW}`));
-    // A server that does not know names would not hide them from other users.
-    if (!knowsNames) assert.doesNotMatch(await read(OLD, 'slow'), /client of/);
   });
 }

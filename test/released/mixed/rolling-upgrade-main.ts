@@ -4,7 +4,7 @@
  */
 import { loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
-import { finalReleases, whyNotBuildable } from '../../support/released.ts';
+import { finalReleases, newestRelease, whyNotBuildable } from '../../support/released.ts';
 import { engines } from './mixed-cluster.ts';
 import { fullPlan, rollingUpgrade } from './rolling-upgrade.ts';
 
@@ -15,7 +15,7 @@ const { values } = parseArgs({
   options: {
     keys: { type: 'string', default: '10000' },
     engine: { type: 'string', default: 'raft' },
-    from: { type: 'string', default: String(finalReleases.length) },
+    from: { type: 'string', default: String(newestRelease.release) },
   },
 });
 const keys = Number(values.keys);
@@ -23,7 +23,8 @@ const engine = engines.find((each) => each === values.engine);
 if (engine === undefined) throw new Error(`--engine must be one of ${engines.join(', ')}`);
 if (!Number.isSafeInteger(keys) || keys < 1) throw new Error('--keys must be a positive integer');
 const from = finalReleases.find(({ release }) => release === Number(values.from));
-if (from === undefined) throw new Error(`--from must be a release from 1 to ${finalReleases.length}`);
+if (from === undefined)
+  throw new Error(`--from must be one of ${finalReleases.map(({ release }) => release).join(', ')}`);
 const missing = whyNotBuildable(from.commit);
 if (missing !== false) throw new Error(missing);
 

@@ -4,7 +4,7 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { join } from 'node:path';
 import { RELEASE, versionFor } from '#dist/common/releases.js';
 import { exitCodes } from '#dist/common/exit-codes.js';
-import { connect, type Client } from '#dist/client/index.js';
+import { connect } from '#dist/client/index.js';
 import type { Operation } from '#dist/verification/linearizability/index.js';
 import { kvraft, Program, type CommandResult } from '../../support/command.ts';
 import { executableOf, until } from '../../support/processes.ts';
@@ -16,15 +16,12 @@ import { nowMs } from './player.ts';
 
 const today = join(import.meta.dirname, '..', '..', '..', '..');
 const WRITERS_EACH = 3;
-const NEW_KEY = 'getset';
-const MIGRATION_MS_MAX = 10 * 60_000;
 
 interface Stage {
   readonly cluster: MixedCluster;
   /** The release that the cluster starts at, and the directory of its build. */
   readonly release: number;
   readonly released: string;
-  readonly client: Client;
 }
 
 interface Step {
@@ -96,48 +93,38 @@ export const shortPlan: Plan = {
   ],
 };
 
-/** Waits until every server reports this cluster version. Servers of release 1 report none. */
+/** Waits until every server reports this cluster version. */
 async function untilClusterVersion({ servers }: MixedCluster, release: number): Promise<void> {
   await until(`the cluster version is ${release}`, async () => {
     const rows = await Promise.all(servers.ids.map((id) => servers.status(id)));
-    return rows.every((row) => row !== null && (row.release ?? 1) === release);
+    return rows.every((row) => row?.release === release);
   });
 }
 
-/** The cluster is still at its old version, and refuses newer operations. */
-async function assertNotFinished({ cluster, release, client }: Stage): Promise<void> {
-  await untilClusterVersion(cluster, release);
-  if (release > 1) return;
-  const refusal = { code: 'UNSUPPORTED_VERSION', outcome: 'not-applied', message: /kvraft upgrade --finish/ };
-  await assert.rejects(client.getset(NEW_KEY, 'too early'), refusal);
+function assertNotFinished({ cluster, release }: Stage): Promise<void> {
+  return untilClusterVersion(cluster, release);
 }
 
 const runFinish = ({ servers }: MixedCluster): Promise<CommandResult> =>
   kvraft('upgrade', '--finish', '--config', servers.configFile);
 
-/** A leader of release 2 or later replies that it has nothing to finish. The command must not report that as success. */
+/** A leader of the released version replies that it has nothing to finish. The command must not report that as success. */
 async function finishTooEarly(stage: Stage): Promise<void> {
-  // A leader of release 1 ignores the request, and the command would only time out.
-  if (stage.release > 1) {
-    const { code, stderr } = await runFinish(stage.cluster);
-    assert.equal(code, exitCodes.unreachable, stderr);
-    assert.ok(stderr.includes(`to run kvraft ${versionFor(RELEASE)}`), stderr);
-  }
+  const { code, stderr } = await runFinish(stage.cluster);
+  assert.equal(code, exitCodes.unreachable, stderr);
+  assert.ok(stderr.includes(`to run kvraft ${versionFor(RELEASE)}`), stderr);
   await assertNotFinished(stage);
 }
 
-/** Enables the new features. Records of release 1 are then migrated through the log. */
 async function finish(stage: Stage): Promise<void> {
   await assertNotFinished(stage);
   const { code, stderr } = await runFinish(stage.cluster);
   assert.equal(code, 0, stderr);
   await untilClusterVersion(stage.cluster, RELEASE);
-  const { previous } = await stage.client.getset(NEW_KEY, 'in time');
-  assert.equal(previous, null);
 }
 
 /** The released version refuses an upgraded data directory, gives the reason, and changes no file. */
-async function refuse({ cluster, release, released }: Stage, id: number): Promise<void> {
+async function refuse({ cluster, released }: Stage, id: number): Promise<void> {
   const { servers } = cluster;
   await servers.kill('SIGTERM', id);
   const directory = join(servers.folder, 'data', `server-${id}`);
@@ -145,8 +132,7 @@ async function refuse({ cluster, release, released }: Stage, id: number): Promis
   const args = ['server', String(id), '--config', servers.configFile];
   const { code, stderr } = await new Program(executableOf(released), args).ended();
   assert.ok(code !== null && code !== 0, `exit code ${code}`);
-  const reason = release === 1 ? 'identity.json has format 2' : `run version ${versionFor(RELEASE)} or newer`;
-  assert.ok(stderr.includes(reason), stderr);
+  assert.ok(stderr.includes(`run version ${versionFor(RELEASE)} or newer`), stderr);
   assert.deepEqual(filesIn(directory), before);
   servers.start(id);
   await cluster.whole();
@@ -213,7 +199,7 @@ export async function rollingUpgrade(
     say(name);
     const delay = monitorEventLoopDelay({ resolution: 5 });
     delay.enable();
-    await play({ cluster, release, released, client });
+    await play({ cluster, release, released });
     await load.progress(calls);
     delay.disable();
     ends.push(nowMs());
@@ -222,10 +208,6 @@ export async function rollingUpgrade(
   }
   say('checking what the clients saw');
   const operations = await load.check();
-  say('waiting until all records are migrated');
-  const isMigrated = async (): Promise<boolean> =>
-    (await cluster.servers.status(await cluster.leader()))?.migrating === false;
-  await until('all records are migrated', isMigrated, MIGRATION_MS_MAX);
   say('reading all keys');
   await checkFilled(client, keys);
   await cluster.servers.converged();

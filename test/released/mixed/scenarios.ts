@@ -13,7 +13,6 @@ import { root } from '../../support/root.ts';
 const today = root;
 /** The number of calls that each client completes between steps. */
 const CALLS = 20;
-/** Enough keys that a migration takes several log entries. */
 const KEYS = 2_500;
 
 const play = (cluster: MixedCluster, released: string): Load => {
