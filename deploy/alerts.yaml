@@ -90,10 +90,8 @@ groups:
             space. Writes resume automatically.
 
       - alert: KvraftFollowerBehind
-        # A leader before version 0.5.0 reports the lag only in entries.
         expr: >-
-          (kvraft_follower_lag_seconds{job="kvraft"} > 0 and kvraft_follower_unhealthy{job="kvraft"} == 1)
-          or (kvraft_follower_lag_entries{job="kvraft"} > 10000 unless kvraft_follower_lag_seconds{job="kvraft"})
+          kvraft_follower_lag_seconds{job="kvraft"} > 0 and kvraft_follower_unhealthy{job="kvraft"} == 1
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -171,7 +171,7 @@ export interface WatchOptions {
   readonly key?: Bytes;
   /** The first version to deliver. By default, the watch starts with the next change (see `Watch.started`). */
   readonly fromVersion?: number;
-  /** Include the key's previous value in each `WatchEvent`. Available once the cluster's upgrade is finished. */
+  /** Include the key's previous value in each `WatchEvent`. */
   readonly previous?: boolean;
   /** Aborting ends the iteration with `ABORTED`. */
   readonly signal?: AbortSignal;

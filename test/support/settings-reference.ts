@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { AUTOMATIC, FILE_SETTINGS, SETTINGS } from '#dist/api/settings.js';
 import type { FileSettingDefinition, SettingDefinition, SettingName } from '#dist/api/settings.js';
 import { bytesText, parseBytes } from '#dist/common/input/parse-bytes.js';
-import { RELEASE, versionFor } from '#dist/common/releases.js';
 import {
   CLUSTER_SETTINGS,
   CONFIG_SETTINGS,
@@ -19,13 +18,6 @@ type Unit = SettingDefinition['unit'];
 type ConfigRow = (typeof CONFIG_SETTINGS)[number];
 
 const TIME_UNITS = { day: 86_400_000, hour: 3_600_000, minute: 60_000, second: 1_000 };
-
-/** What a release added to the entries of servers and to nested settings, which have no rows. */
-const NESTED_BY_RELEASE: Readonly<Record<number, readonly string[]>> = {
-  2: ['EtcdPort'],
-  3: ['RedisPort', 'tls.mode'],
-  4: ['SentinelPort'],
-};
 
 const code = (text: string): string => `\`${text}\``;
 
@@ -81,16 +73,6 @@ const replicatedTable = (isInFile: boolean): Table => [
     .map(replicatedRow),
 ];
 
-function releaseTable(): Table {
-  const table = [['Added in', 'Settings']];
-  for (let release = 2; release <= RELEASE; release++) {
-    const names = CONFIG_SETTINGS.filter(([, row]) => row.release === release).map(([name]) => name);
-    const added = [...(NESTED_BY_RELEASE[release] ?? []), ...names];
-    if (added.length > 0) table.push([versionFor(release), added.map(code).join(', ')]);
-  }
-  return table;
-}
-
 /** Updates each figure that follows the name of a replicated setting, as in "`redisReplyBytesMax`: 256 MiB". */
 const withDefaults = (page: string): string =>
   page.replaceAll(
@@ -111,7 +93,6 @@ const PAGES: Readonly<Record<string, (page: string) => string>> = {
       'replicated settings': replicatedTable(false),
     }),
   'limits.md': withDefaults,
-  'upgrading.md': (page) => withTables(page, { 'settings by version': releaseTable() }),
 };
 
 /** Returns the path and the current text of each page. */

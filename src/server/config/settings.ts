@@ -2,12 +2,13 @@
  * The settings of a configuration, other than its lists of servers and monitors. Parsing, defaults, variables, joining and
  * `settings-differ` follow from the rows, and `npm run reference` generates the manual's tables and the Helm chart's checks from them.
  *
- * A row is `scope(first release, type and default, description)`. To add a setting, add a row here and a field in `input.ts`; the
+ * A row is `scope(type and default, description)`. To add a setting, add a row with its `release` here and a field in `input.ts`; the
  * configuration then has a field of that name. If the cluster can override it, the row belongs in `api/settings.ts` instead.
  */
 import { REDIS_VERSION } from '../../api/redis/request.ts';
 import { FILE_SETTINGS, type FileSettingDefinition, type FileSettingName } from '../../api/settings.ts';
 import { limits } from '../../common/limits.ts';
+import { OLDEST_RELEASE } from '../../common/releases.ts';
 import { VOTE_HOLD_MS } from '../../replication/raft/read-lease.ts';
 import { defaultPrimaryBackupTimings, defaultReplicaOptions } from '../../replication/replica/options.ts';
 import { connectionsWithin, scaled, type MemoryBudget } from '../host/memory-budget.ts';
@@ -22,7 +23,7 @@ type Scope = 'machine' | 'inherited' | 'shared' | 'replicable';
 
 export interface Setting<Value, Default = Value> extends type.SettingType<Value, Default> {
   readonly scope: Scope;
-  /** The first release that accepts the setting. Earlier ones refuse to start with it. */
+  /** The first supported release that accepts the setting. An earlier one refuses to start with it, so it is not sent to a joining server. */
   readonly release: number;
   /** Markdown, for docs/configuration.md. */
   readonly description: string;
@@ -31,10 +32,9 @@ export interface Setting<Value, Default = Value> extends type.SettingType<Value,
 const scoped =
   (scope: Scope) =>
   <Value, Default>(
-    release: number,
     settingType: type.SettingType<Value, Default>,
     description: string,
-  ): Setting<Value, Default> => ({ scope, release, description, ...settingType });
+  ): Setting<Value, Default> => ({ scope, release: OLDEST_RELEASE, description, ...settingType });
 
 /** Each machine has its own value. */
 const machine = scoped('machine');
@@ -69,112 +69,93 @@ const dataPath: type.SettingType<string> = {
 };
 
 export const CLUSTER_SETTINGS = {
-  path: machine(1, dataPath, "The parent of each server's data directory, `server-<id>`."),
-  bind: machine(2, type.host, 'The [listen address](#listen-address) of all servers.'),
-  protectedMode: inherited(
-    7,
-    type.flag(true),
-    'Whether other machines [need credentials](security.md#protected-mode) on every port.',
-  ),
+  path: machine(dataPath, "The parent of each server's data directory, `server-<id>`."),
+  bind: machine(type.host, 'The [listen address](#listen-address) of all servers.'),
+  protectedMode: {
+    ...inherited(
+      type.flag(true),
+      'Whether other machines [need credentials](security.md#protected-mode) on every port.',
+    ),
+    release: 7,
+  },
   // A joining server gets the dialects with the entries of the servers.
-  dialect: machine(1, type.choice(textDialectNames, 'kvraft'), 'The [dialect](#servers) of all servers.'),
+  dialect: machine(type.choice(textDialectNames, 'kvraft'), 'The [dialect](#servers) of all servers.'),
   httpHosts: inherited(
-    2,
     type.words(100),
     'Further [host names](http.md#names) under which the `HttpPort` serves keys, or `["*"]`.',
   ),
-  publicMetrics: shared(2, type.flag(false), 'Whether `/metrics` needs no login.'),
+  publicMetrics: shared(type.flag(false), 'Whether `/metrics` needs no login.'),
   etcdMemberPrefix: shared(
-    4,
     identifier('server-'),
     'etcd clients see each server under this name, followed by its id.',
   ),
   redisVersion: shared(
-    4,
     type.word(/^\d{1,3}(\.\d{1,3}){2}$/, 'expected a version such as "7.4.0"', REDIS_VERSION),
     'The version in HELLO and INFO, except in scripts. It adds no commands.',
   ),
-  redisMasterName: shared(3, identifier(REDIS_MASTER_NAME), 'The master name for Sentinel clients.'),
+  redisMasterName: shared(identifier(REDIS_MASTER_NAME), 'The master name for Sentinel clients.'),
   publicSentinel: shared(
-    5,
     type.flag(false),
     'Whether [Sentinel](redis.md#without-a-sentinel-password) clients need no login.',
   ),
   redisAnnounce: inherited(
-    4,
     type.words(100),
     'The [addresses](redis.md#announced-addresses) at which clients reach the Redis ports.',
   ),
-  sentinelAnnounce: inherited(4, type.words(100), 'Likewise for the Sentinel ports.'),
+  sentinelAnnounce: inherited(type.words(100), 'Likewise for the Sentinel ports.'),
   scrubIntervalMs: shared(
-    4,
     type.milliseconds(0, 365 * 24 * HOUR_MS, 6 * HOUR_MS),
     'The longest pause between [scrubs](operations.md#damaged-data). `0` also disables state comparisons and the check of `data.mdb` at startup.',
   ),
-  tls: machine(1, type.optional(readTls), 'See [TLS](tls.md).'),
+  tls: machine(type.optional(readTls), 'See [TLS](tls.md).'),
   replicationTls: machine(
-    6,
     type.optional(readReplicationTls),
     'Only `redis-server` sets this, for [`tls-replication`](redis-replicas.md#passwords-and-tls).',
   ),
-  clusterSecretFile: machine(2, type.path, 'The file with the [cluster secret](security.md#cluster-secret).'),
-  clusterSecret: machine(2, type.text, 'The cluster secret itself, instead of a file.'),
+  clusterSecretFile: machine(type.path, 'The file with the [cluster secret](security.md#cluster-secret).'),
+  clusterSecret: machine(type.text, 'The cluster secret itself, instead of a file.'),
   // Servers start requiring the secret one at a time, and one must not turn the requirement off for another.
   clusterSecretRequired: machine(
-    2,
     type.flag(true),
     'Whether a server with a secret rejects peers that lack it.',
   ),
-  initialUsersFile: machine(4, type.path, 'The [users of a new cluster](security.md#initial-users).'),
-  legacyAccess: machine(
-    6,
-    type.optional(readLegacyAccess),
-    'See [Legacy clients](security.md#legacy-clients).',
-  ),
-  auditLog: inherited(2, type.optional(readAuditLog), 'See [Audit log](security.md#audit-log).'),
+  initialUsersFile: machine(type.path, 'The [users of a new cluster](security.md#initial-users).'),
+  legacyAccess: machine(type.optional(readLegacyAccess), 'See [Legacy clients](security.md#legacy-clients).'),
+  auditLog: inherited(type.optional(readAuditLog), 'See [Audit log](security.md#audit-log).'),
   founding: inherited(
-    1,
     type.choice(['majority', 'all'], 'all'),
     'Whether a `majority` or only `all` servers can [form a new cluster](recovery.md#a-second-cluster-has-formed). If all are on localhost, the default is `majority`.',
   ),
   finishUpgrade: shared(
-    2,
     type.choice(['automatic', 'manual'], 'automatic'),
     'With `manual`, only a command [finishes an upgrade](upgrading.md).',
   ),
   heartbeatIntervalMs: shared(
-    1,
     type.milliseconds(10, 60_000, defaultReplicaOptions.heartbeatIntervalMs),
     "The interval of the leader's heartbeats.",
   ),
   electionTimeoutMs: shared(
-    1,
     type.milliseconds(50, 600_000, defaultReplicaOptions.electionTimeoutMs),
     'An election starts after one to two times this long without a leader.',
   ),
   diskStallMsMax: shared(
-    1,
     type.milliseconds(100, 600_000, defaultReplicaOptions.diskStallMsMax),
     'The leader [hands over](operations.md#slow-servers) if it makes no progress for this long.',
   ),
   leaseReads: shared(
-    5,
     type.flag(false),
     'Makes reads faster, but [dependent on clocks](guarantees.md#lease-reads). Only for Raft.',
   ),
   engine: inherited(
-    1,
     type.choice(['raft', 'primary-backup'], 'raft'),
     '`raft`, or [`primary-backup`](primary-backup.md), which also needs `monitors`.',
   ),
   // The servers of the primary-backup engine cannot join.
   pingIntervalMs: machine(
-    1,
     type.milliseconds(10, 60_000, defaultPrimaryBackupTimings.pingIntervalMs),
     "With `primary-backup`, the interval of a server's heartbeats to the monitors.",
   ),
   deadPings: machine(
-    1,
     type.integer(2, 1_000, defaultPrimaryBackupTimings.deadPings),
     'With `primary-backup`, the missed heartbeats after which a server is replaced.',
   ),
@@ -182,23 +163,19 @@ export const CLUSTER_SETTINGS = {
 
 export const RESOURCE_SETTINGS = {
   connectionsMax: inherited(
-    1,
     type.integer(1, 1_000_000, connectionsWithin),
     'The client connections of a server. See also [Memory](#memory) and [Open files](#open-files).',
   ),
-  clientThreads: machine(2, type.integer(0, 64, 0), 'The number of [client threads](#client-threads).'),
+  clientThreads: machine(type.integer(0, 64, 0), 'The number of [client threads](#client-threads).'),
   memoryBytesMax: machine(
-    4,
     type.bytes(64 * MIB, Number.MAX_SAFE_INTEGER, (memory) => memory.bytesMax),
     'The [memory](#memory) that the server can use, such as `"1GiB"`.',
   ),
   unflushedBytesMax: inherited(
-    1,
     type.bytes(MIB, 1_024 * MIB, (memory) => scaled(memory, limits.unflushedBytesMax)),
     'The changes in memory that wait for the disk.',
   ),
   uncommittedBytesMax: inherited(
-    1,
     type.bytes(MIB, 16_384 * MIB, (memory) => scaled(memory, limits.uncommittedBytesMax)),
     'The changes that wait for a majority.',
   ),
@@ -218,10 +195,7 @@ function typeInFile(row: FileSettingDefinition): type.SettingType<number | boole
 }
 
 const REPLICABLE_SETTINGS = Object.fromEntries(
-  Object.entries(FILE_SETTINGS).map(([name, row]) => [
-    name,
-    replicable(row.fileRelease, typeInFile(row), row.description),
-  ]),
+  Object.entries(FILE_SETTINGS).map(([name, row]) => [name, replicable(typeInFile(row), row.description)]),
 ) as {
   [Name in FileSettingName]: (typeof FILE_SETTINGS)[Name]['max'] extends 1
     ? Setting<boolean>

@@ -147,24 +147,6 @@ test('a joining server gets no default as an explicit value', () => {
   assert.deepEqual(sharedSettings(parseConfig(JSON.stringify({ servers }), 'config.json'), RELEASE), {});
 });
 
-test('a server as old as the cluster version gets no default of a setting that it would refuse', () => {
-  const config = explicitDefaults();
-  const sentAt = (release: number): string[] => Object.keys(sharedSettings(config, release));
-  const addedIn = (release: number): string[] =>
-    sentAt(release).filter((name) => !sentAt(release - 1).includes(name));
-  assert.deepEqual(
-    [3, 4, 5].map((release) => addedIn(release).toSorted()),
-    [
-      ['redisMasterName'],
-      ['etcdMemberPrefix', 'redisAnnounce', 'redisVersion', 'scrubIntervalMs', 'sentinelAnnounce'],
-      ['leaseReads', 'publicSentinel'],
-    ],
-  );
-  // It must not run with another value than the others.
-  const changed = parseConfig(JSON.stringify({ servers, leaseReads: true }), 'config.json');
-  assert.deepEqual(sharedSettings(changed, 4), { leaseReads: true });
-});
-
 test('a joining server gets durations as numbers, and the settings from variables', () => {
   const environment = { KVRAFT_KEY_BYTES_MAX: '300', KVRAFT_CLUSTER_SECRET: 'secret' };
   const config = parseConfig(JSON.stringify({ servers, HistoryMsMax: '2h' }), 'config.json', { environment });
