@@ -111,7 +111,7 @@ const calls: readonly Call[] = [
   { arguments: ['backup', '--verify', 'input'], input: 'not a backup', compare: 'code' },
   { arguments: ['restore', 'backup.kvb'], compare: 'code' },
   { arguments: ['member', 'list', '--json', '--config', 'config.json'], compare: 'fields' },
-  { arguments: ['explain', '--json', '--config', 'config.json'], compare: 'code' },
+  { arguments: ['slow-requests', '--json', '--config', 'config.json'], compare: 'code' },
   { arguments: ['probe', '0', '--local', '--config', 'config.json'], compare: 'code' },
   { arguments: ['load', 'input'], input: '[{"key":"consul/a","flags":5,"value":"YQ=="}]' },
   { arguments: ['shell'], input: 'get consul/a --json\ndelete --prefix consul/\n' },

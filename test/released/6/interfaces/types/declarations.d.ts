@@ -640,7 +640,6 @@ export interface RawNode extends CoreNode<Message> {
   confStateAt: (index: number) => ConfState;
   progress: () => readonly PeerProgress[];
   applyHeartbeats: () => Message[];
-  signsOfLife: () => Message[];
   tick: (mayCampaign?: boolean) => void;
   step: (message: Message) => void;
   campaign: () => void;
