@@ -37,9 +37,13 @@ export async function setup(scope) {
     succeeds(process.execPath, [join(thirdParty, 'programs', 'install.mjs'), ...programs]),
   ]);
   if (results.includes(false)) process.exit(1);
-  const { earlierReleases, finalReleases, releasedBuild } = await import('../dist/test/support/released.js');
-  for (const { commit } of scope === 'gate' ? earlierReleases.slice(-1) : finalReleases)
-    await releasedBuild(commit);
+  const { earlierReleases, finalReleases, retiredCommits, releasedBuild } =
+    await import('../dist/test/support/released.js');
+  const commits =
+    scope === 'gate'
+      ? [earlierReleases.at(-1).commit]
+      : [...finalReleases.map(({ commit }) => commit), ...retiredCommits];
+  for (const commit of commits) await releasedBuild(commit);
 }
 
 if (process.argv[1] === import.meta.filename) {

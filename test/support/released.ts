@@ -28,15 +28,14 @@ export interface Released {
   readonly commit: string;
 }
 
-/** Every final release, oldest first. */
-export const finalReleases: readonly Released[] = [
-  { release: 1, commit: RELEASE_1 },
-  { release: 2, commit: RELEASE_2 },
-  { release: 3, commit: RELEASE_3 },
-  { release: 4, commit: RELEASE_4 },
-  { release: 5, commit: RELEASE_5 },
-  { release: 6, commit: RELEASE_6 },
-];
+/** Every final release from `OLDEST_RELEASE` on, oldest first. Their servers and clients work with this build. */
+export const finalReleases: readonly Released[] = [{ release: 6, commit: RELEASE_6 }];
+
+/**
+ * The commits of earlier releases that tests build: for the manifest of release 2, the chart of release 3, the files of
+ * `init --secure` of release 4, and servers of release 5.
+ */
+export const retiredCommits: readonly string[] = [RELEASE_2, RELEASE_3, RELEASE_4, RELEASE_5];
 
 /** The newest final release. Until the next one is started, it has the same cluster version as this build. */
 export const newestRelease = finalReleases.at(-1)!;
