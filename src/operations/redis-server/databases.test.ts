@@ -8,7 +8,6 @@ import { redisStage } from '#test/support/server/protocols/redis/redis.js';
 import { silentLogger } from '../../base/logger.ts';
 import { requireDatabase } from '../../client/databases.ts';
 import type { Client } from '../../client/index.ts';
-import { RELEASE, releaseOf } from '../../common/releases.ts';
 import { DatabaseMap } from '../../migration/database-map.ts';
 import { loadRedisData, type RedisLoadOptions } from '../../migration/load/load-redis-data.ts';
 import { nodeClock } from '../../base/node-clock.ts';
@@ -17,9 +16,9 @@ import { applyDatabases, prepareDatabases } from './databases.ts';
 import { translate } from './translate.ts';
 
 /** Resolves with the number of databases, followed by any warning. */
-async function applied(client: Client, wanted: number, release = RELEASE): Promise<string> {
+async function applied(client: Client, wanted: number): Promise<string> {
   const logger = FailureLog.of(silentLogger, nodeClock);
-  return [await applyDatabases(client, release, wanted, logger), ...logger.ignored].join(' ');
+  return [await applyDatabases(client, wanted, logger), ...logger.ignored].join(' ');
 }
 
 function loadCommands(
@@ -37,7 +36,6 @@ function loadCommands(
 test('the server has as many databases as the directive says, or warns why not', async (t) => {
   const { cluster, open } = await redisStage(t);
   const [client, redis] = [await cluster.client(), await open()];
-  assert.match(await applied(client, 32, releaseOf('databaseCount') - 1), /^16 .* upgrade --finish/);
   await assert.rejects(requireDatabase(client, 20, {}), /a database from 0 to 15/);
   await client.put('redis/20/x', 'plain');
   assert.match(await applied(client, 32), /^16 .* keys of other protocols/);
@@ -84,7 +82,7 @@ test('a load needs only the databases that have keys at the end of its file', as
   await loadCommands(t, client, file, { skipUnsupported: true });
   await loadCommands(t, client, file, { databases: new DatabaseMap([[20, 3]]) });
   assert.deepEqual(await keys(), ['redis/0/a', 'redis/0/b', 'redis/3/far']);
-  await prepareDatabases(client, RELEASE, 21);
+  await prepareDatabases(client, 21);
   await loadCommands(t, client, file);
   assert.ok((await keys()).includes('redis/20/far'));
 });

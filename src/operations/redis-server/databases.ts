@@ -5,7 +5,6 @@ import { databaseCount } from '../../client/databases.ts';
 import type { Client } from '../../client/index.ts';
 import { hasCode } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
-import { supports } from '../../common/releases.ts';
 import { databaseSizes } from '../../migration/redis/import-target.ts';
 
 interface Outcome {
@@ -14,24 +13,19 @@ interface Outcome {
 }
 
 /** Adds databases before a load. It removes none, because the files can have keys in any default database. */
-export async function prepareDatabases(client: Client, release: number, wanted: number): Promise<void> {
-  if (wanted > DEFAULT_DATABASES) await setDatabases(client, release, wanted);
+export async function prepareDatabases(client: Client, wanted: number): Promise<void> {
+  if (wanted > DEFAULT_DATABASES) await setDatabases(client, wanted);
 }
 
 /** Resolves with the number of databases that the server has now. */
-export async function applyDatabases(
-  client: Client,
-  release: number,
-  wanted: number,
-  logger: FailureLog,
-): Promise<number> {
-  const { count, warning } = await setDatabases(client, release, wanted);
+export async function applyDatabases(client: Client, wanted: number, logger: FailureLog): Promise<number> {
+  const { count, warning } = await setDatabases(client, wanted);
   if (warning !== null) logger.ignoring('databases', warning);
   return count;
 }
 
 /** It writes only if the number differs, because a server with a full disk must start. */
-async function setDatabases(client: Client, release: number, wanted: number): Promise<Outcome> {
+async function setDatabases(client: Client, wanted: number): Promise<Outcome> {
   const current = await databaseCount(client);
   const outcome = (count: number, reason: string): Outcome => ({
     count,
@@ -39,8 +33,6 @@ async function setDatabases(client: Client, release: number, wanted: number): Pr
       count === wanted ? null : `databases is ${wanted}, but the server has ${count}, because ${reason}`,
   });
   if (wanted === 0) return { count: current, warning: 'ignoring databases: expected a positive number' };
-  if (!supports(release, 'databaseCount'))
-    return outcome(current, 'its upgrade is incomplete: run kvraft upgrade --finish, and restart the server');
   const isLowered = wanted < current;
   const count = isLowered ? await lowestCount(client, wanted, current) : Math.min(wanted, DATABASES_MAX);
   try {

@@ -10,7 +10,6 @@ import { poll } from '../../base/retry.ts';
 import type { Client } from '../../client/index.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
 import { isTmpfs } from '../../common/memory-files.ts';
-import { supports } from '../../common/releases.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
 import { secretOfEnvironment } from '../../server/config/secret.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
@@ -82,31 +81,19 @@ function logReady(settings: RedisSettings, logger: Logger): void {
   logger.info({ bind, port, tlsPort: tls?.port, unixsocket: socket?.path }, 'Ready to accept connections');
 }
 
-function warnOfDisk({ volume }: Volume, { release }: RunningServer, logger: FailureLog): void {
+function warnOfDisk({ volume }: Volume, logger: FailureLog): void {
   if (isTmpfs(statfsSync(volume))) return;
-  const history = supports(release, 'quotasWithoutHistory')
-    ? 'No command returns a deleted value, but its bytes can stay in the files until you run kvraft compact'
-    : 'Deleted values can be read in the history until you run kvraft upgrade --finish and restart the server';
   logger.ignoring(
     'save',
-    `save "" does not keep the data off the disk: kvraft stores every write in ${volume}, and a restart keeps the keys. ${history}. To keep the data in memory, put the directory on a tmpfs`,
+    `save "" does not keep the data off the disk: kvraft stores every write in ${volume}, and a restart keeps the keys. No command returns a deleted value, but its bytes can stay in the files until you run kvraft compact. To keep the data in memory, put the directory on a tmpfs`,
   );
 }
 
-function warnOfOutputLimits(
-  { outputLimits }: RedisSettings,
-  { release }: RunningServer,
-  logger: FailureLog,
-): void {
+function warnOfOutputLimits({ outputLimits }: RedisSettings, logger: FailureLog): void {
   if (outputLimits.limitsOthers === true)
     logger.ignoring(
       'client-output-buffer-limit normal',
       'ignoring client-output-buffer-limit normal: kvraft pauses a client that does not read its replies, and closes it only if memory is short',
-    );
-  if (outputLimits.subscribers !== undefined && !supports(release, 'subscriberLimits'))
-    logger.ignoring(
-      'client-output-buffer-limit pubsub',
-      'ignoring client-output-buffer-limit pubsub until you run kvraft upgrade --finish and restart the server',
     );
 }
 
@@ -206,7 +193,7 @@ export async function startRun(parts: RunParts): Promise<Run> {
   const setup = { server, translation, configured, volume, logger };
   const configure = async (): Promise<void> => {
     await asOwner(server, async (client) => {
-      await applyDatabases(client, server.release, translation.databases, logger);
+      await applyDatabases(client, translation.databases, logger);
       await setUsers(setup, client);
       await shareOrigin(client, setup, server.release);
     });
@@ -223,7 +210,7 @@ export async function startRun(parts: RunParts): Promise<Run> {
   /** The ports are open meanwhile, so the users come first. */
   const loadFile = async (file: string, toLoad: LoadPlan): Promise<void> => {
     await asOwner(server, async (client) => {
-      await prepareDatabases(client, server.release, translation.databases);
+      await prepareDatabases(client, translation.databases);
       await setUsers(setup, client);
     });
     const progress = new LoadProgress(nodeClock, logger);
@@ -231,7 +218,7 @@ export async function startRun(parts: RunParts): Promise<Run> {
     await server.serveRedis(settings, waiting);
     await load(file, toLoad, setup, progress.reporter);
     await asOwner(server, async (client) => {
-      await applyDatabases(client, server.release, translation.databases, logger);
+      await applyDatabases(client, translation.databases, logger);
       await shareOrigin(client, setup, server.release);
     });
     await server.configureRedis(settings);
@@ -261,8 +248,8 @@ export async function startRun(parts: RunParts): Promise<Run> {
     await (plan?.file == null ? serveExisting() : loadFile(plan.file, plan));
     replicas.whenJoined(() => {
       saves?.guard();
-      if (settings.isMemoryOnly) warnOfDisk(volume, server, logger);
-      warnOfOutputLimits(settings, server, logger);
+      if (settings.isMemoryOnly) warnOfDisk(volume, logger);
+      warnOfOutputLimits(settings, logger);
     });
     logReady(settings, logger);
     replicas.start(configureLater);

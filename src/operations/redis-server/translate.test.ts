@@ -16,7 +16,6 @@ import { formatSaveRules } from '../../server/protocols/redis/snapshots.ts';
 import { sha256Of } from '../../common/password-hash.ts';
 import { readDeclarations } from './acl-file.ts';
 import { usersOf, type DeclaredUser } from './acl.ts';
-import { prefixUserOf } from './prefix-users.ts';
 import { disabledIn, renamingsOf } from './renamed-commands.ts';
 import { namesOf, ROWS } from './directives.ts';
 import { parseFlags } from './syntax.ts';
@@ -233,13 +232,6 @@ test('an aclfile without the user default keeps requirepass', () => {
   );
   assert.equal(users.get('b')?.isOn, false);
   assert.deepEqual(disabledIn(ofFile('rename-command GET ""')), ['get']);
-});
-
-test('until the upgrade is finished, rules that prefixes cannot express are refused', () => {
-  for (const rules of ['~a*b', '%W~*', '+select|0', '&a?']) {
-    const user = usersIn(`user a on >secret ${rules}`).get('a') ?? assert.fail();
-    assert.throws(() => prefixUserOf('a', user, []), /until the upgrade is finished/, rules);
-  }
 });
 
 test('passwords are kept as text if possible, and otherwise as digests', () => {

@@ -10,7 +10,6 @@ import type { Client } from '../../client/index.ts';
 import { messageOf } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
 import { hashPassword, identityOf, sha256Of } from '../../common/password-hash.ts';
-import { supports } from '../../common/releases.ts';
 import { hashOfToken, makeToken } from '../../common/token.ts';
 import {
   CONFIGURED_ROLE_PREFIX,
@@ -24,7 +23,6 @@ import { ADMIN, type AccessView } from '../../state/access/access.ts';
 import { declaredAccess, declareUsers } from '../serve/declared-users.ts';
 import { OPERATOR } from '../config/layout.ts';
 import type { ConfiguredUsers } from './configured-users.ts';
-import { prefixUserOf } from './prefix-users.ts';
 import { newestKeyId } from './replicas/member-keys.ts';
 import { disabledIn, renamingsOf } from './renamed-commands.ts';
 import { invalid } from './syntax.ts';
@@ -40,7 +38,6 @@ interface UserParts {
 }
 
 const UNKNOWN_RULES = 'unknown ACL rules';
-const UPGRADE = 'you run kvraft upgrade --finish and restart the server';
 
 function tokenIn(file: string): { readonly id: string; readonly hash: string } {
   const stored = existsSync(file) ? hashOfToken(readFileSync(file, 'utf8')) : null;
@@ -50,17 +47,6 @@ function tokenIn(file: string): { readonly id: string; readonly hash: string } {
   return { id, hash };
 }
 
-async function declare(
-  server: RunningServer,
-  access: AccessManager,
-  declared: object,
-  passwords: readonly (string | null)[],
-): Promise<void> {
-  await declareUsers(server, access, declaredAccess.read(declared, 'the users'), passwords).catch(
-    (error: unknown) => Promise.reject(invalid(`cannot set the users: ${messageOf(error)}`)),
-  );
-}
-
 async function setOperator({ server, volume }: UserParts, access: AccessManager): Promise<void> {
   const stored = tokenIn(volume.tokenFile);
   // Commands must not use a placeholder, whose data the join deletes. It still needs an administrator.
@@ -68,45 +54,12 @@ async function setOperator({ server, volume }: UserParts, access: AccessManager)
   const token = { id: tokenId, hash };
   // The members agree on the tokens of a rotation.
   if (newestKeyId(server.access) !== '') return;
-  await declare(server, access, { roles: [], users: [{ name: OPERATOR, roles: [ADMIN], tokens: [token] }] }, [
-    null,
-  ]);
+  const declared = { roles: [], users: [{ name: OPERATOR, roles: [ADMIN], tokens: [token] }] };
+  await declareUsers(server, access, declaredAccess.read(declared, 'the users'), [null]).catch(
+    (error: unknown) => Promise.reject(invalid(`cannot set the users: ${messageOf(error)}`)),
+  );
   for (const id of Object.keys(server.access.users.get(OPERATOR)?.tokens ?? {}))
     if (id !== token.id) await access.removeToken(id);
-}
-
-/** Resolves with the roles that the users need. */
-async function setPrefixUsers(
-  { server, translation, configured, logger }: UserParts,
-  access: AccessManager,
-): Promise<string[]> {
-  // Without the support for new names, the original ones must still not work.
-  const renamed = renamingsOf(translation).map(([command]) => command);
-  const removed = [...renamed, ...disabledIn(translation)];
-  const users = [...configured.initial].flatMap((each) => prefixUserOf(...each, removed) ?? []);
-  const roles = users.flatMap((user) => user.roles);
-  const accounts = users.map(({ name, roleNames }) => ({ name, roles: roleNames }));
-  await declare(
-    server,
-    access,
-    { roles, users: accounts },
-    users.map(({ password }) => password),
-  );
-  for (const name of [...server.access.users.keys()])
-    if (isDeclared(server.access, name) && !users.some((user) => user.name === name))
-      await access.removeUser(name);
-  for (const command of renamed)
-    logger.ignoring(
-      `rename-command ${command}`,
-      `the renamed command ${command} is disabled until ${UPGRADE}`,
-    );
-  for (const { name, missing } of users)
-    if (missing.length > 0)
-      logger.ignoring(
-        `commands of user ${name}`,
-        `the user ${name} cannot run ${missing.join(', ')} until ${UPGRADE}`,
-      );
-  return roles.map(({ name }) => name);
 }
 
 /** Removes a role that the configuration no longer has. Its users lose it first, because it can restrict them. */
@@ -116,11 +69,10 @@ async function withdrawRole(role: string, { users }: AccessView, access: AccessM
   await access.removeRole(role);
 }
 
-/** Resolves with the roles that the users need besides their own. */
-async function setRuleUsers(
+async function setDeclaredUsers(
   { server, translation, configured }: UserParts,
   access: AccessManager,
-): Promise<string[]> {
+): Promise<void> {
   // The other protocols call commands by their original names.
   const deny = disabledIn(translation);
   const rename = [...renamingsOf(translation), ...deny.map((command) => [command, ''] as const)];
@@ -135,7 +87,6 @@ async function setRuleUsers(
   const sets = new PasswordSets(server.access, derive, configured.digests);
   for (const change of await replacementsOf(server.access, configured.initial, sets, () => true))
     await access.change(change);
-  return [RENAMING_ROLE];
 }
 
 /** A digest of each declared user's passwords and permissions. The roles that only the configuration changes are left out. */
@@ -178,9 +129,10 @@ export async function setUsers(parts: UserParts, { access }: Client): Promise<vo
   assert(access instanceof AccessManager, 'a client has an AccessManager');
   const before = fingerprintsOf(server.access);
   await setOperator(parts, access);
-  const needed = await (supports(server.release, 'aclRules') ? setRuleUsers : setPrefixUsers)(parts, access);
+  await setDeclaredUsers(parts, access);
+  // Releases before 6 stored the rules of the users in such roles.
   for (const role of [...server.access.roles.keys()])
-    if (role.startsWith(CONFIGURED_ROLE_PREFIX) && !needed.includes(role))
+    if (role.startsWith(CONFIGURED_ROLE_PREFIX) && role !== RENAMING_ROLE)
       await withdrawRole(role, server.access, access);
   if (!server.access.isOn) await access.enable();
   // A new load has replaced all users.

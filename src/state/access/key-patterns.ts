@@ -27,7 +27,7 @@ export function keyPatternsIn(rules: readonly string[]): Map<string, PatternRigh
 }
 
 /** Returns the names that a pattern matches if they are one range, as those of a name or a prefix are. */
-export function rangeOfPattern(pattern: string): KeyRange | null {
+function rangeOfPattern(pattern: string): KeyRange | null {
   const [, escaped, stars] = /^((?:[^*?[\\]|\\.)*)(\**)$/s.exec(pattern) ?? [];
   const text = escaped?.replace(/\\(.)/gs, '$1');
   return text === undefined ? null : stars === '' ? oneKey(text) : rangeOf(text);

@@ -6,7 +6,6 @@ import { poll, type Polling } from '../../../base/retry.ts';
 import { AccessManager } from '../../../client/access-manager.ts';
 import { invalid, misconfigured } from '../../../common/errors.ts';
 import { hashesOf } from '../../../common/password-hash.ts';
-import { supports } from '../../../common/releases.ts';
 import { parseWitnessReport } from '../../../replication/replica/members/witnesses.ts';
 import type { MemberParts } from '../../../server/members/replicaof/local-member.ts';
 import { parseRequest } from '../../../server/members/replicaof/messages.ts';
@@ -219,8 +218,6 @@ export class ReplicaSet implements Replication {
   }
 
   #obstacleTo({ isEncrypted }: Contact): string {
-    if (!supports(this.#parts.server.release, 'assignedVotes'))
-      return 'its upgrade is incomplete: run kvraft upgrade --finish there';
     return isEncrypted === this.#parts.usesTls
       ? ''
       : 'only one of the two servers has tls-replication yes with a tls-ca-cert-file: give both the same';
