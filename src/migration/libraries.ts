@@ -17,7 +17,7 @@ const fieldsOf = (reply: RedisReply): Map<RedisReply, RedisReply> => new Map(pai
 const isRefusal = (error: unknown): error is KvraftError =>
   error instanceof ReplyError ||
   (error instanceof KvraftError &&
-    ['INVALID_ARGUMENT', 'UNSUPPORTED_VERSION', 'TOO_LARGE', 'PERMISSION_DENIED'].includes(error.code));
+    ['INVALID_ARGUMENT', 'TOO_LARGE', 'PERMISSION_DENIED'].includes(error.code));
 
 /** Returns the last reply, or the refusal. */
 async function attempt(send: Send, commands: Commands): Promise<RedisReply | KvraftError> {

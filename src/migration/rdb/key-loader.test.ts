@@ -5,18 +5,25 @@ import { compressedRun, fileOf, itemsOf, length, payloadOfRows, recordOf, time }
 import { EPOCH_MS, Redis } from '#test/support/state/redis/redis.js';
 import { textOf } from '../../base/byte-strings.ts';
 import { parseAnswer, type RedisReply, type Send } from '../../api/collections/commands.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { silentReporter } from '../../common/reporter.ts';
 import { SourceProgress } from '../progress.ts';
 import { KeyLoader } from './key-loader.ts';
 
 /** Returns the number of requests, and the most that were in flight. */
-async function load(redis: Redis, records: string): Promise<[requests: number, concurrent: number]> {
+async function load(
+  redis: Redis,
+  records: string,
+  deniesRestore = false,
+): Promise<[requests: number, concurrent: number]> {
   let [requests, inFlight, concurrent] = [0, 0, 0];
   const send: Send = async (database, commands) => {
     requests++;
     concurrent = Math.max(concurrent, ++inFlight);
     await nextTurn();
     inFlight--;
+    if (deniesRestore && commands.some(([name]) => name === 'RESTORE'))
+      throw new KvraftError('PERMISSION_DENIED', 'a role denies RESTORE');
     return parseAnswer(
       textOf(redis.send({ database, commands, watched: [] }).value as Uint8Array),
     ) as RedisReply[];
@@ -53,7 +60,7 @@ test('a collection that is skipped or refused halfway leaves the old key and not
   assert.deepEqual(redis.block(['keys *', 'get k']), [['k'], 'old']);
 });
 
-test('a store without RESTORE gets the same stream, with its deleted pending entries', async () => {
+test('a user who cannot run RESTORE loads the same stream, with its deleted pending entries', async () => {
   const now = EPOCH_MS + 1;
   const rows = [
     'entry 2-0 f v',
@@ -69,9 +76,9 @@ test('a store without RESTORE gets the same stream, with its deleted pending ent
       rows.map((row) => row.split(' ')),
     ).slice(0, -10),
   );
-  const [older, newer] = [new Redis({}, 3), new Redis()];
-  for (const redis of [older, newer]) await load(redis, record);
+  const [denied, allowed] = [new Redis(), new Redis()];
+  for (const redis of [denied, allowed]) await load(redis, record, redis === denied);
   const reads = ['keys *', 'xinfo stream k full'];
-  assert.deepEqual(older.block(reads), newer.block(reads));
-  assert.deepEqual(older.call('xpending', 'k', 'g'), [3, '1-0', '3-0', [['c', '3']]]);
+  assert.deepEqual(denied.block(reads), allowed.block(reads));
+  assert.deepEqual(denied.call('xpending', 'k', 'g'), [3, '1-0', '3-0', [['c', '3']]]);
 });

@@ -141,7 +141,7 @@ export class KeyLoader implements AsyncDisposable {
     }
   }
 
-  /** An earlier cluster version refuses RESTORE. The probe has already expired, but a live import keeps such keys. */
+  /** A role can deny RESTORE. The probe has already expired, but a live import keeps such keys. */
   async #probeRestore({ database, name }: RedisKey): Promise<boolean> {
     const probe = partialName(name);
     try {

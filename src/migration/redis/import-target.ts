@@ -1,12 +1,6 @@
 /** The databases of kvraft during a live import. `api/redis/import.ts` describes the requests. */
 import { randomUUID } from 'node:crypto';
-import {
-  IMPORT,
-  NO_IMPORT,
-  START_OVER,
-  type ImporterReport,
-  type ImportStatus,
-} from '../../api/redis/import.ts';
+import { IMPORT, START_OVER, type ImporterReport, type ImportStatus } from '../../api/redis/import.ts';
 import {
   call,
   ReplyError,
@@ -16,7 +10,6 @@ import {
 } from '../../api/collections/commands.ts';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
-import { releaseOf } from '../../common/releases.ts';
 import type { RedisAccess } from '../../client/collections.ts';
 import { parseCheckpoint, type Checkpoint } from './follow/checkpoint.ts';
 import type { Selection } from './selection.ts';
@@ -24,30 +17,12 @@ import type { Selection } from './selection.ts';
 /** This much of a fault fits in an argument in any language. */
 const FAULT_CHARS_MAX = 320;
 
-/** Whether the request was refused by a server or a cluster of an earlier version. */
-const isTooOld = (error: unknown): boolean =>
-  error instanceof KvraftError && /unknown command|not a data command/.test(error.message);
-
 /** After a very long outage, the client cannot find out whether a write was applied. It will not be applied later. */
 export const isSessionLost = (error: unknown): boolean =>
   error instanceof KvraftError && error.code === 'SESSION_EXPIRED';
 
 export async function importStatus(send: Send): Promise<ImportStatus> {
-  try {
-    return JSON.parse((await call(send, 0, [IMPORT.status]))[0] as string) as ImportStatus;
-  } catch (error) {
-    if (isTooOld(error)) return NO_IMPORT;
-    throw error;
-  }
-}
-
-const tooOld = (): KvraftError =>
-  new KvraftError('UNSUPPORTED_VERSION', `--follow requires cluster version ${releaseOf('liveImport')}`);
-
-export async function requireLiveImport(send: Send): Promise<void> {
-  await call(send, 0, [IMPORT.status]).catch((error: unknown) => {
-    throw isTooOld(error) ? tooOld() : error;
-  });
+  return JSON.parse((await call(send, 0, [IMPORT.status]))[0] as string) as ImportStatus;
 }
 
 export async function databaseSizes(send: Send, databases: readonly number[]): Promise<number[]> {
@@ -83,11 +58,7 @@ export class ImportTarget implements RedisAccess {
   async begin(startsOver = false): Promise<void> {
     const args = [...(startsOver ? [START_OVER] : []), ...this.#selection.targets.map(String)];
     let reply: RedisReply | undefined = null;
-    try {
-      while (reply === null) [reply] = await this.#call(0, [[IMPORT.begin, this.#token, ...args]]);
-    } catch (error) {
-      throw isTooOld(error) ? tooOld() : error;
-    }
+    while (reply === null) [reply] = await this.#call(0, [[IMPORT.begin, this.#token, ...args]]);
     this.hasBegun = true;
     this.checkpoint = parseCheckpoint(reply as string);
   }
@@ -112,7 +83,7 @@ export class ImportTarget implements RedisAccess {
     return replies.slice(1);
   }
 
-  /** The request that stores a report, for a cluster that takes them. */
+  /** The request that stores a report. */
   reportOf({ state, fault }: ImporterReport): string[] {
     return [IMPORT.apply, this.#token, state, encodeUtf8(fault.slice(0, FAULT_CHARS_MAX))];
   }

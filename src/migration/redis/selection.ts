@@ -5,10 +5,10 @@ import { invalid } from '../../common/errors.ts';
 import { DatabaseMap } from '../database-map.ts';
 
 export const LIBRARIES_NOT_COPIED =
-  'Redis has functions, which are not copied: kvraft needs a finished upgrade, and a user who can run FUNCTION';
+  'Redis has functions, which are not copied: the import needs a kvraft user who can run FUNCTION';
 
 export class Selection {
-  /** Whether the function libraries of Redis are imported. The import sets this once it knows that kvraft has functions. */
+  /** Whether the function libraries of Redis are imported. The import sets this once it knows that its user can list those of kvraft. */
   includesLibraries = false;
   /** The databases of Redis that are imported. */
   readonly databases: readonly number[];

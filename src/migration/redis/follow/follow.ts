@@ -5,7 +5,7 @@ import { counted } from '../../../base/counted.ts';
 import type { RedisAccess } from '../../../client/collections.ts';
 import { invalid, KvraftError, messageOf } from '../../../common/errors.ts';
 import { Spool } from '../../spool.ts';
-import { databaseSizes, ImportTarget, isSessionLost, requireLiveImport } from '../import-target.ts';
+import { databaseSizes, ImportTarget, isSessionLost } from '../import-target.ts';
 import { clockShiftMs, sideOf, timeOn } from '../key-reader.ts';
 import type { ImportOptions } from '../options.ts';
 import { readInfo, refuseIfStale } from '../redis-info.ts';
@@ -38,7 +38,6 @@ export async function follow(
   const info = await readInfo(source.send);
   const losses = lossesIn(info, selection);
   if (losses.length > 0) throw new KvraftError('ABORTED', `cannot copy ${losses.join('; ')}`);
-  await requireLiveImport(kvraft.send);
   const checkpoint = parseCheckpoint(status.checkpoint);
   if (checkpoint !== null && !options.startOver) {
     refuseOtherMap(checkpoint, String(selection.map));
@@ -59,9 +58,9 @@ export async function follow(
   }
   try {
     if (target.hasBegun && options.startOver) await target.advance(incompleteAt(positionOf(info)));
-    const run = (report?: () => Promise<void>): Promise<void> =>
-      followUntilSwitch({ ...ends, target }, () => begin().then(report));
-    await (status.takesReports ? ends.health.reportDuring(target, ends.switchover.signal, run) : run());
+    await ends.health.reportDuring(target, ends.switchover.signal, (report) =>
+      followUntilSwitch({ ...ends, target }, () => begin().then(report)),
+    );
     await target.end();
   } catch (error) {
     if (target.hasBegun && !(error instanceof KvraftError && error.code === 'LOCK_LOST'))
