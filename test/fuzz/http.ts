@@ -150,7 +150,6 @@ class Bench {
 
   constructor() {
     const { store } = this;
-    store.machine.upgrade(2, store.logTimeMs);
     this.listener = new HttpListener({
       ...{ service: store.service, clock: nodeClock, logger: silentLogger },
       cookie: new LoginCookie(() => 'a1b2c3d4e5f60718'),

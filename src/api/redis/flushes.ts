@@ -1,4 +1,4 @@
-/** The record that a cluster keeps of its latest flushes, so that `kvraft undo --flush` can find them. From release 6. */
+/** The record that a cluster keeps of its latest flushes, so that `kvraft undo --flush` can find them. */
 
 /** A FLUSHDB or FLUSHALL that has deleted keys. */
 export interface Flush {

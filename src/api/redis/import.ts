@@ -7,7 +7,7 @@ export const IMPORT = {
   status: 'import|status',
   /** Takes a token, optionally `START_OVER`, and the databases. Starts or takes over an import, and replies with its checkpoint, or with null if it must be sent again. */
   begin: 'import|begin',
-  /** Takes the token and optionally a new checkpoint. Runs the rest of the block, or nothing if any command fails. From release 6, it can instead take the token, one of `IMPORTER_STATES` and a fault. */
+  /** Takes the token and optionally a new checkpoint. Runs the rest of the block, or nothing if any command fails. It can instead take the token, one of `IMPORTER_STATES` and a fault. */
   apply: 'import|apply',
   /** Takes the token. */
   end: 'import|end',
@@ -26,8 +26,6 @@ export interface ImportStatus {
   readonly switched: readonly number[];
   /** The importer's own record of its progress, or the empty string. */
   readonly checkpoint: string;
-  /** Present once the cluster version allows reports. An earlier cluster would take one for a checkpoint. */
-  readonly takesReports?: true;
 }
 
 export const IMPORTER_STATES = ['working', 'blocked', 'ended'] as const;

@@ -420,7 +420,6 @@ export const adminRequests = {
     shape: fields({
       action: oneOf(...clientActions),
       ids: list(integer, LOOKUPS_MAX),
-      exceptId: optional(integer),
       type: optional(text),
       user: optional(text),
       address: optional(text),

@@ -9,6 +9,7 @@ import type { MemoryAccount } from '../../common/memory-account.ts';
 import type { ReadOutcome as BarrierOutcome, Replicator } from '../../replication/replica/replicator.ts';
 import type { Stalls } from '../../replication/replica/stalls/stalls.ts';
 import type { LeaderView } from '../../replication/replica/time/leader-contact.ts';
+import type { LogTime } from '../../replication/replica/time/log-time.ts';
 import type { Traces } from '../../replication/replica/traces/traces.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
 import { migrating } from '../../state/frozen/refusal.ts';
@@ -26,7 +27,6 @@ import { EffectiveSettings } from './effective-settings.ts';
 import { RangeCounts } from './range-counts.ts';
 import { ReadView, type ReadOutcome, type ReadSource } from './read-view.ts';
 import { RedisService, type WriteAlone } from './redis/redis-service.ts';
-import { RequestClock, type ClockSource } from './redis/request-clock.ts';
 import type { AccessRequest, WriteOutcome, WriteTerms } from './requests.ts';
 import { UsageScans } from './usage-scans.ts';
 import { WatchHub } from './watch/hub.ts';
@@ -52,8 +52,9 @@ export interface ServiceSetup
     Pick<SessionlessParts, 'enqueue'> {
   readonly replica: Pick<Replicator<Reply>, 'readBarrier'> &
     ProposerParts['replica'] &
-    BackupParts['replica'] &
-    ClockSource & {
+    BackupParts['replica'] & {
+      readonly isLeader: boolean;
+      readonly logTime: Readonly<Pick<LogTime, 'nowMs' | 'isCurrent'>>;
       readAtOnce?(sender: Principal): number | null;
       readonly leaderContact: LeaderView;
       readonly damage?: { readonly refusal: KvraftError | null };
@@ -107,7 +108,6 @@ export class Service {
   readonly #source: ReadSource;
   readonly #sessionless: SessionlessWrites;
   readonly #commands: ClientCommands;
-  readonly #requestClock: RequestClock;
 
   constructor(setup: ServiceSetup) {
     const { replica, machine, clock } = setup;
@@ -148,7 +148,6 @@ export class Service {
       this.write([op], deadlineMs, done, this.self, {});
     this.redis = new RedisService(hub, replica, clock, setup.serverId ?? 0, writeAlone, setup.logger);
     this.leader.onLeaderless = (timeouts) => this.redis.tracking.leaderless(timeouts);
-    this.#requestClock = new RequestClock(replica, machine, clock, writeAlone);
     this.self = gate.principal({ address: '', certificate: null, isOwner: true });
     const rates = new RequestRates(() => machine.quotas, clock);
     const policy = new Policy({
@@ -369,9 +368,16 @@ export class Service {
     return this.#machine.valueBytes(key);
   }
 
+  /** The epoch for a Redis request that may precede the cluster's first clock command, or 0 to use the replicated one. */
+  get #proposedEpochMs(): number {
+    const { logTime } = this.#replica;
+    if (this.#machine.epochMs !== null || !logTime.isCurrent) return 0;
+    return Math.max(0, Math.floor(this.#clock.wallMs()) - logTime.nowMs());
+  }
+
   readonly #originOf = ({ user }: Principal): RequestOrigin => ({
     user,
-    epochMs: this.#requestClock.epochMs,
+    epochMs: this.#proposedEpochMs,
     isLeader: this.#replica.isLeader,
   });
 

@@ -507,12 +507,7 @@ export class Restore {
       );
     const hasRedis = supports(this.#parts.release(), 'redis');
     if (key.startsWith(namespaces.page))
-      return (
-        hasRedis &&
-        key.length === PAGE_KEY_BYTES &&
-        isId(collectionOfPage(key)) &&
-        isWholePage(record, this.#parts.redis.pages.hasSizes)
-      );
+      return hasRedis && key.length === PAGE_KEY_BYTES && isId(collectionOfPage(key)) && isWholePage(record);
     if (!key.startsWith(namespaces.record)) return isSavedAccess(key, record, this.#parts.release());
     if (isPagedString(record) && supports(this.#parts.release(), 'pagedStrings')) return false;
     if (

@@ -539,7 +539,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     if (!this.#parts.storage.separate(bytesMax, main.start, redis.start)) return false;
     this.#parts.sessions.save();
     this.#parts.quotas.save();
-    this.#parts.redis.save(supports(this.#release, 'savedExpiryTotals'));
+    this.#parts.redis.save();
     this.#parts.redisExecutor.spentMs = 0;
     this.#parts.history.save();
     saveHeader(this.#parts.storage, this.#header());

@@ -75,7 +75,6 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     host.onSettingsChange();
   };
   const redis = new RedisState(storage, hash, {
-    release: host.release,
     workingSetBytes: () =>
       Math.min(options.workingSetBytes, WORKING_SET_SHARE * settings.values.redisRequestMemoryBytesMax),
     unwrittenPageBytesMax: options.unwrittenPageBytesMax,

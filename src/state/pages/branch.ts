@@ -75,14 +75,14 @@ export class Branch {
     return OVERHEAD_BYTES.branch + OVERHEAD_BYTES.entry * this.length + 2 * this.ownBytes;
   }
 
-  encode(writer: Writer, hasSizes: boolean): void {
+  encode(writer: Writer): void {
     writer.number(this.length);
     for (let at = 0; at < this.length; at++) {
       const { page, count, bytes } = this.childAt(at);
       writer.text(this.keyAt(at));
       writer.number(page);
       writer.number(count);
-      if (hasSizes) writer.number(bytes >= 0 ? bytes + 1 : 0);
+      writer.number(bytes >= 0 ? bytes + 1 : 0);
     }
   }
 

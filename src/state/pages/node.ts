@@ -4,7 +4,7 @@
  *     node     kind, number of entries, and for each entry its key and then
  *              in a leaf (kind 0): the value
  *              in a branch (kind 2): the child's page number, its entry count, and its size in bytes plus 1, or 0 if that is unknown
- *              in a branch of release 3 (kind 1): the child's page number and entry count
+ *              in a branch of release 3 (kind 1, only read): the child's page number and entry count
  *
  * Numbers and text are as in `api/redis/encoding.ts`. A branch's key is a lower bound of its child's keys, and the first is not used.
  *
@@ -16,7 +16,7 @@ import { Branch, childOf, type Child } from './branch.ts';
 import type { ByteReader } from './byte-reader.ts';
 import { Leaf } from './leaf.ts';
 
-export const KIND = { leaf: 0, unsizedBranch: 1, branch: 2 } as const;
+export const KIND = { leaf: 0, branch: 2 } as const;
 
 /** What the working set counts for an entry besides its text. */
 export const ENTRY_OVERHEAD_BYTES = 48;
@@ -42,16 +42,16 @@ export const bytesBelow = (node: Node): number =>
 /** The entry that a node has in its parent. */
 export const childFor = (node: Node): Child => childOf(node.page, countOf(node), bytesBelow(node));
 
-/** `hasSizes` is false while the cluster version does not allow branches of kind 2. */
-export function encodeNode(writer: Writer, node: Node, hasSizes: boolean): void {
-  writer.number(node.isLeaf ? KIND.leaf : hasSizes ? KIND.branch : KIND.unsizedBranch);
-  if (node.isLeaf) node.encode(writer);
-  else node.encode(writer, hasSizes);
+export function encodeNode(writer: Writer, node: Node): void {
+  writer.number(node.isLeaf ? KIND.leaf : KIND.branch);
+  node.encode(writer);
 }
 
-/** Without `hasSizes`, every kind but 0 is a branch of release 3, as it is for that release. */
-export function decodeNode(reader: ByteReader, page: number, hasSizes: boolean): Node {
+export function decodeNode(reader: ByteReader, page: number): Node {
   const kind = reader.number();
-  if (kind === KIND.leaf) return Leaf.decode(reader, page);
-  return Branch.decode(reader, page, hasSizes && kind === KIND.branch);
+  return kind === KIND.leaf ? Leaf.decode(reader, page) : Branch.decode(reader, page, kind === KIND.branch);
 }
+
+/** Only damage puts a branch into a record. All replicas must read the same from it, which is a branch without sizes. */
+export const decodeInlineRoot = (reader: ByteReader): Node =>
+  reader.number() === KIND.leaf ? Leaf.decode(reader, 0) : Branch.decode(reader, 0, false);

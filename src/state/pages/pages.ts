@@ -13,7 +13,6 @@
  */
 import { crc32 } from 'node:zlib';
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
-import { RELEASE, supports } from '../../common/releases.ts';
 import type { RangeOptions, StateKey, StateStorage } from '../../replication/store/store.ts';
 import { parseSortableNumber, readUint32, sortableNumber, writeUint32 } from '../format/binary.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
@@ -52,21 +51,18 @@ export const pagesOf = (id: number): RangeOptions => ({ start: pageKey(id, 0), e
 
 export const numberOfPage = (key: StateKey): number => parseSortableNumber(key, 9);
 
-/**
- * The checksum of a branch with sizes starts from 1. Release 3 would misread such a branch, and this makes it refuse a backup that
- * contains one.
- */
-const checksumOf = (page: Uint8Array, hasSizes: boolean): number =>
-  crc32(page.subarray(CRC_BYTES), hasSizes && page[CRC_BYTES] === KIND.branch ? 1 : 0);
+/** The checksum of a branch with sizes starts from 1, and that of any other page from 0. */
+const checksumOf = (page: Uint8Array): number =>
+  crc32(page.subarray(CRC_BYTES), page[CRC_BYTES] === KIND.branch ? 1 : 0);
 
-export const isWholePage = (bytes: Uint8Array, hasSizes: boolean): boolean =>
-  bytes.length > CRC_BYTES && checksumOf(bytes, hasSizes) === readUint32(bytes, 0);
+export const isWholePage = (bytes: Uint8Array): boolean =>
+  bytes.length > CRC_BYTES && checksumOf(bytes) === readUint32(bytes, 0);
 
-function encodePage(node: Node, hasSizes: boolean): Uint8Array {
+function encodePage(node: Node): Uint8Array {
   const writer = new Writer(CRC_BYTES);
-  encodeNode(writer, node, hasSizes);
+  encodeNode(writer, node);
   const bytes = writer.written();
-  writeUint32(bytes, 0, checksumOf(bytes, hasSizes));
+  writeUint32(bytes, 0, checksumOf(bytes));
   return bytes;
 }
 
@@ -74,7 +70,7 @@ function encodePage(node: Node, hasSizes: boolean): Uint8Array {
 export function childrenOfPage(bytes: Uint8Array | undefined): number[] {
   if (bytes === undefined || bytes[CRC_BYTES] === KIND.leaf) return [];
   try {
-    const node = decodeNode(new ByteReader(bytes, CRC_BYTES), 0, true);
+    const node = decodeNode(new ByteReader(bytes, CRC_BYTES), 0);
     return node.isLeaf ? [] : node.children.map(({ page }) => page);
   } catch (error) {
     if (error instanceof Malformed) return [];
@@ -96,8 +92,6 @@ export const detachedOf = (id: number): RangeOptions => ({
 export type PageStorage = StateStorage & Partial<Pick<ValueStorage, 'lazyGet' | 'putCold'>>;
 
 export interface PageOptions {
-  /** Returns the cluster version. */
-  readonly release: () => number;
   readonly workingSetBytes: () => number;
   readonly unwrittenPageBytesMax: number;
 }
@@ -110,8 +104,7 @@ export interface PageHistory {
   noteEdit(id: number): void;
 }
 
-const LATEST: PageOptions = {
-  release: () => RELEASE,
+const DEFAULT_OPTIONS: PageOptions = {
   workingSetBytes: () => defaultKvOptions.workingSetBytes,
   unwrittenPageBytesMax: defaultKvOptions.unwrittenPageBytesMax,
 };
@@ -127,7 +120,6 @@ interface Budget {
 export class PageStore {
   readonly #storage: PageStorage;
   readonly #hash: StateHash;
-  readonly #release: () => number;
   readonly #workingSetBytes: () => number;
   /** The highest id that a collection has had. */
   lastId = 0;
@@ -145,12 +137,11 @@ export class PageStore {
   constructor(
     storage: PageStorage,
     hash: StateHash,
-    { release, workingSetBytes, unwrittenPageBytesMax } = LATEST,
+    { workingSetBytes, unwrittenPageBytesMax } = DEFAULT_OPTIONS,
   ) {
     this.#unwrittenBytesMax = unwrittenPageBytesMax;
     this.#storage = storage;
     this.#hash = hash;
-    this.#release = release;
     this.#workingSetBytes = workingSetBytes;
   }
 
@@ -158,22 +149,14 @@ export class PageStore {
     return this.#workingSetBytes();
   }
 
-  get countsEmptyElements(): boolean {
-    return supports(this.#release(), 'emptyElementsCounted');
-  }
-
-  get hasSizes(): boolean {
-    return supports(this.#release(), 'sizedBranches');
-  }
-
   /** Returns a copy of a committed node, if it is cached. The copy is valid until `endBatch`. */
   cached(id: number, page: number): Node | undefined {
-    return this.#isCaching ? this.#cache.copyOf(id, page) : undefined;
+    return this.#cache.copyOf(id, page);
   }
 
   /** Caches a branch that has just been read. */
   cacheBranch(id: number, branch: Branch): void {
-    if (this.#isCaching) this.#cache.addBranch(id, branch.copy());
+    this.#cache.addBranch(id, branch.copy());
   }
 
   /** Returns the encoded node of a page that is not `cached`, or undefined if the page does not exist. */
@@ -191,7 +174,7 @@ export class PageStore {
   write(id: number, page: number, node: Node | null): void {
     // Only a damaged tree has the page numbers of strings. The history keeps those pages, so they must be stored at a fixed time.
     if (node === null || page >= FIRST_STRING_PAGE)
-      return this.replace(pageKey(id, page), node && encodePage(node, this.hasSizes));
+      return this.replace(pageKey(id, page), node && encodePage(node));
     const cached = this.#cache.get(id, page);
     const copy = node.isLeaf ? node.lastingCopy() : node.copy();
     if (copy.isLeaf && copy.holdsStrings) this.#due.push([id, page]);
@@ -201,12 +184,12 @@ export class PageStore {
 
   /** Call this once for each transaction that changes pages of an existing collection, after it has committed. */
   noteEdit(id: number): void {
-    this.#collectionHistory?.noteEdit(id);
+    this.history?.noteEdit(id);
   }
 
   /** Stores or removes a page of an uncommitted request at once, and keeps it out of memory if possible. */
   spill(id: number, page: number, node: Node | null): void {
-    this.replace(pageKey(id, page), node && encodePage(node, this.hasSizes), true);
+    this.replace(pageKey(id, page), node && encodePage(node), true);
   }
 
   /** Lists a branch that nothing refers to any more, so that expire commands remove it with everything below it. */
@@ -217,7 +200,7 @@ export class PageStore {
   /** Stores the pages that exceed the cache. This invalidates all loaded nodes, so only their owner, `BatchCache`, calls it. */
   endBatch(): void {
     if (this.#due.length > 0) for (const [id, page] of this.#due.splice(0)) this.#flushPage(id, page);
-    this.#writeDownTo(this.#isCaching ? Math.min(this.#unwrittenBytesMax, this.#savingBytesMax) : 0);
+    this.#writeDownTo(Math.min(this.#unwrittenBytesMax, this.#savingBytesMax));
     this.#cache.recycle();
   }
 
@@ -297,11 +280,6 @@ export class PageStore {
     }
   }
 
-  /** Release 3 charges for the bytes that a batch reads, and its branches lose their sizes when they are stored. */
-  get #isCaching(): boolean {
-    return this.hasSizes;
-  }
-
   #flushPage(id: number, page: number): void {
     const cached = this.#cache.get(id, page);
     if (cached?.isWritten === false) this.#store(cached);
@@ -329,7 +307,7 @@ export class PageStore {
   }
 
   #encodeAndHash(key: StateKey, cached: CachedPage): Uint8Array {
-    const bytes = encodePage(cached.node, this.hasSizes);
+    const bytes = encodePage(cached.node);
     const checksum = readUint32(bytes, 0);
     this.#rehash(key, cached.checksum, checksum);
     this.#cache.hashed(cached, checksum);
@@ -355,10 +333,6 @@ export class PageStore {
     }
   }
 
-  get #collectionHistory(): PageHistory | null {
-    return supports(this.#release(), 'collectionHistory') ? this.history : null;
-  }
-
   #hasDetached(id: number): boolean {
     return this.discardedCount > 0 && [...this.#storage.range({ ...detachedOf(id), limit: 1 })].length > 0;
   }
@@ -376,7 +350,7 @@ export class PageStore {
       keys.push(key);
     }
     for (const key of keys) {
-      if (numberOfPage(key) < FIRST_STRING_PAGE) this.#collectionHistory?.keep(key);
+      if (numberOfPage(key) < FIRST_STRING_PAGE) this.history?.keep(key);
       this.replace(key, null);
     }
     if (next !== undefined || this.discardedCount > 0) this.#list(discardedKey(id), next);

@@ -3,7 +3,7 @@
  * cache. The page cache reuses the memory of such nodes, so both must be released together.
  *
  * A request changes the decoded keys in place. They are kept only if it commits and another Redis request follows, so a request that
- * fails needs no cleanup. At cluster version 3, the charged work depends on when they are discarded.
+ * fails needs no cleanup.
  */
 import type { Op } from '../../api/ops.ts';
 import type { OpResult } from '../../api/replies.ts';

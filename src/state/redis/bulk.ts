@@ -3,7 +3,6 @@ import { hashText, sortable32 } from '../../api/redis/encoding.ts';
 import { appendAll, type Collection, type Source } from './collection.ts';
 import { Dictionary } from './dictionary.ts';
 import { encodeScore } from './scores.ts';
-import { SortedSet } from './sorted-set.ts';
 import { Sorter } from './sorter.ts';
 import type { Tree } from './tree.ts';
 import { costOfBytes } from './work.ts';
@@ -11,7 +10,6 @@ import { costOfBytes } from './work.ts';
 /** Fills the dictionary of an empty collection. The keys must be distinct. */
 export function fillDictionary(collection: Collection, source: Source<string>): void {
   const dictionary = new Dictionary(collection);
-  if (!collection.hasSizes) return source((key, value) => void dictionary.set(key, value));
   const sorter = new Sorter(collection.scratch());
   const addHashed = (text: string, value: string): void => {
     collection.work.charge(costOfBytes(text.length));
@@ -28,7 +26,6 @@ export function fillDictionary(collection: Collection, source: Source<string>): 
 
 /** Fills an empty sorted set. The members must be distinct. */
 export function fillSortedSet(collection: Collection, source: Source<number>): void {
-  if (!collection.hasSizes) return source((member, score) => new SortedSet(collection).set(member, score));
   const sorter = new Sorter(collection.scratch());
   fillDictionary(collection, (add) =>
     source((text, score) => {

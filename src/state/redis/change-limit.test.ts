@@ -2,8 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkSaved, open } from '#test/support/state/kv.js';
 import { assertError, Redis, replyOf } from '#test/support/state/redis/redis.js';
-import { releaseOf } from '../../common/releases.ts';
-import { decodeCommand, encodeCommand } from '../commands.ts';
+import { decodeCommand } from '../commands.ts';
 
 const LIMIT_BYTES = 100_000;
 const ELEMENTS = 1_200;
@@ -101,6 +100,4 @@ test('only the log sets the limit, and a restart keeps it', () => {
   assertError(redis.call(...hdel(scattered)), /^OOM/);
   redis.settle();
   assert.equal(redis.call(...hdel(scattered)), scattered.length);
-  const command = encodeCommand({ command: 'expire', changeBytesMax: 1 });
-  assert.equal(decodeCommand(command, releaseOf('changeLimit') - 1), null);
 });

@@ -1,7 +1,7 @@
 /**
  * Limits what the Redis requests of one log entry change, so that its checkpoint fits on the disks (docs/adr/0042-space-reserve.md).
  * The size of a request does not show that: removing one member can rewrite two pages. New keys and pages do not count, because
- * the reserve limits new data. The leader sets the limit with an expire command, and the counts are replicated behavior. From release 6.
+ * the reserve limits new data. The leader sets the limit with an expire command, and the counts are replicated behavior.
  */
 import type { StateStorage } from '../../replication/store/store.ts';
 import { MetadataEntry } from '../format/metadata.ts';

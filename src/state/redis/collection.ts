@@ -2,7 +2,7 @@
  * A hash, list, set, sorted set or stream, decoded for the requests of one batch. The value of its record is:
  *
  *      0  length    u64   the number of elements
- *      8  bytes     u64   the size of the contents, which quotas count; from release 4 at least the length
+ *      8  bytes     u64   the size of the contents, which quotas count; written as at least the length
  *     16  id        u64   names the pages; 0 if there have never been any
  *     24  for a hash with expiring fields, their summary (`format/field-times.ts`); the last page number, `meta`, and the trees (`tree.ts`)
  *
@@ -36,7 +36,6 @@ export type RemovedPages = (key: string) => Uint8Array;
 export class Collection implements Pages, PageHolder {
   readonly type: CollectionType;
   readonly work: Work;
-  readonly hasSizes: boolean;
   /** What the type stores apart from its trees. */
   meta = '';
   /** The first has one entry per element. */
@@ -73,7 +72,6 @@ export class Collection implements Pages, PageHolder {
     this.#store = store;
     this.#removed = removed;
     this.work = work;
-    this.hasSizes = store.hasSizes;
     const value = record && rawValue(record);
     if (record !== undefined) this.fieldTimes = fieldTimesOf(record);
     const reader = value && new ByteReader(value, this.#headerBytes);
@@ -136,13 +134,12 @@ export class Collection implements Pages, PageHolder {
 
   load(page: number): Node {
     let node = this.#nodes?.get(page);
-    let readBytes = 0;
+    let isCached = true;
     if (node === undefined) {
       node = this.#store.cached(this.id, page);
       if (node === undefined) {
-        const bytes = this.#read(page);
-        node = this.#decode(bytes, page);
-        readBytes = bytes.length;
+        node = this.#read(page);
+        isCached = false;
         if (!node.isLeaf && this.#removed === undefined) this.#store.cacheBranch(this.id, node);
       }
       (this.#nodes ??= new Map()).set(page, node);
@@ -154,15 +151,13 @@ export class Collection implements Pages, PageHolder {
     const { length: entries, ownBytes: bytes } = node;
     this.work.workingSet.loaded(this, workingBytesOf(node));
     // A page that the request has dropped costs work again, but earns none.
-    if (usedAt === undefined) this.work.usePage({ isLeaf: node.isLeaf, entries, bytes, readBytes });
+    if (usedAt === undefined) this.work.usePage({ isLeaf: node.isLeaf, entries, bytes, isCached });
     else this.work.charge(costOfPage(entries, bytes));
     return node;
   }
 
   peek(page: number): Node {
-    return (
-      this.#nodes?.get(page) ?? this.#store.cached(this.id, page) ?? this.#decode(this.#read(page), page)
-    );
+    return this.#nodes?.get(page) ?? this.#store.cached(this.id, page) ?? this.#read(page);
   }
 
   save(node: Node): boolean {
@@ -197,7 +192,6 @@ export class Collection implements Pages, PageHolder {
   }
 
   shrink(): void {
-    if (!this.hasSizes) return;
     const { workingSet, settings } = this.work;
     workingSet.shrink(this.workingSetBytes);
     if (!workingSet.canSpill && workingSet.changedBytes > READ_ONLY_SHARE * settings.redisChangesBytesMax)
@@ -227,15 +221,11 @@ export class Collection implements Pages, PageHolder {
       this.#store.spill(this.id, page, null);
   }
 
-  #read(page: number): Uint8Array {
+  #read(page: number): Node {
     const bytes =
       this.#store.read(this.id, page) ?? this.#removed?.(pageKey(this.id, page)).subarray(CRC_BYTES);
     if (bytes === undefined) throw new Malformed();
-    return bytes;
-  }
-
-  #decode(bytes: Uint8Array, page: number): Node {
-    return decodeNode(new ByteReader(bytes), page, this.hasSizes);
+    return decodeNode(new ByteReader(bytes), page);
   }
 
   /** Returns the value for the record, in the memory of `Writer`. Takes an id if the collection needs its first page. */
@@ -249,11 +239,7 @@ export class Collection implements Pages, PageHolder {
     const value = writer.written();
     if (this.fieldTimes !== null) writeFieldTimes(value, COLLECTION.headerBytes, this.fieldTimes);
     writeUint53(value, COLLECTION.length, this.length);
-    writeUint53(
-      value,
-      COLLECTION.bytes,
-      Math.max(this.bytes, this.#store.countsEmptyElements ? this.length : 0),
-    );
+    writeUint53(value, COLLECTION.bytes, Math.max(this.bytes, this.length));
     writeUint53(value, COLLECTION.id, this.id);
     return value;
   }
@@ -292,7 +278,6 @@ const APPENDED_AT_ONCE_BYTES = 64 * 1024;
 
 /** Adds entries at the end of a tree. Appending keeps the order of the keys, and the splits derive correct bounds from them. */
 export function appendAll(tree: Tree, source: Source<string>): void {
-  if (!tree.hasSizes) return source((key, value) => tree.insertAt(tree.count, key, value));
   let keys: string[] = [];
   let values: string[] = [];
   let bytes = 0;

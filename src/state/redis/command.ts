@@ -1,6 +1,5 @@
 /** A row of the table of Redis commands. */
 import { limits } from '../../common/limits.ts';
-import type { Feature } from '../../common/releases.ts';
 import type { QuotaRule } from '../keys/quotas.ts';
 import type { CollectionType } from '../format/records.ts';
 import type { Args } from './arguments.ts';
@@ -41,8 +40,6 @@ export interface Command extends CommandRow {
     | undefined;
   /** If present, this decides instead of `access` whether the command goes through the log. */
   readonly mayWrite: ((args: readonly string[]) => boolean) | undefined;
-  /** The state machine does not know the command until the cluster version has this feature. */
-  readonly feature: Feature;
   // These follow from the flags. They are stored, because a script runs many short commands.
   /** Whether INFO counts its keys as hits or misses. */
   readonly countsLookups: boolean;
@@ -80,7 +77,6 @@ function row(
     blocking: undefined,
     script: undefined,
     mayWrite: undefined,
-    feature: 'redis',
     countsLookups: access === 'read' || flags.has('lookup'),
     isScripting: flags.has('@scripting'),
     namesOnlyKeys: keys.channels === undefined && !flags.has('selects') && !flags.has('database'),
@@ -114,10 +110,6 @@ export const blocking = (type: CollectionType, command: Command, groupOf?: Block
   ...command,
   blocking: { type, groupOf },
 });
-
-/** Marks commands that a later release has added. A container is as old as its first subcommand. */
-export const since = (feature: Feature, rows: readonly Command[]): readonly Command[] =>
-  rows.map((command) => ({ ...command, feature }));
 
 /** The name of a command without its subcommand. */
 export const containerOf = (name: string): string => name.split('|', 1)[0] as string;

@@ -7,7 +7,6 @@ import type { AccessChange } from '../../api/access-change.ts';
 import { IMPORT } from '../../api/redis/import.ts';
 import { databaseNumbers, databasePrefixes } from '../../api/redis/request.ts';
 import { createPrng } from '../../base/prng.ts';
-import { releaseOf } from '../../common/releases.ts';
 import {
   decodeBlock,
   decodeSwitched,
@@ -19,8 +18,6 @@ import { StateBackup } from '../backup/backup.ts';
 import { scopeOfKey } from '../format/history-shares.ts';
 import { namespaces } from '../format/namespaces.ts';
 import { savedTombstones } from '../keys/range-tombstones.ts';
-
-const BEFORE = releaseOf('databaseCount') - 1;
 
 const change = (redis: Redis, change: AccessChange): string =>
   redis.client.do(redis.nowMs, { op: 'access', change }).status;
@@ -65,12 +62,6 @@ test('each database has its own keys, and commands reach exactly the configured 
   );
   for (const line of ['set k v', 'flushdb']) assert.deepEqual(callIn(redis, 1_025, line), refusal);
   assert.deepEqual(callIn(withCount(4), 0, 'select 4'), refusal);
-});
-
-test('an earlier cluster version has only the default databases', () => {
-  const redis = new Redis({}, BEFORE);
-  assert.equal(redis.send({ database: 16, commands: [['set', 'k', 'v']] }).status, 'not-applied');
-  assertError(redis.call('select', 16), /out of range/);
 });
 
 test('the number cannot change if that would hide Redis keys, or expose others to FLUSHALL', () => {
@@ -246,7 +237,6 @@ test('a restore brings the databases of its backup, and hides none that has keys
     assert.deepEqual(blockOf(target).subarray(-3), block.subarray(-3), 'the completed imports');
     checkSaved(target.opened);
   }
-  assert.equal(restore(block, new Redis({}, BEFORE)), 'malformed');
   const inconsistent = new Redis();
   restore(encodeBlock(decodeBlock(block)!.filter(([key]) => key !== RESERVED_KEY)), inconsistent);
   assert.equal(countOf(inconsistent), 16);

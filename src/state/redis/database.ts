@@ -4,10 +4,9 @@
  */
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
-import { supports } from '../../common/releases.ts';
+import { limits } from '../../common/limits.ts';
 import type { KeyNeed } from '../access/key-patterns.ts';
 import { commandDenial } from '../access/permissions.ts';
-import { keyBytesCeilingAt } from '../format/key-sizes.ts';
 import { isPagedString, rawText, type CollectionType } from '../format/records.ts';
 import { rangeOf } from '../../api/transaction.ts';
 import type { ExceededLimit } from '../../api/replies.ts';
@@ -111,11 +110,6 @@ export class Database {
     return this.work.settings.redisDatabases;
   }
 
-  /** Whether the commands of Redis 7.2 accept the options that later versions have added. */
-  get hasNewerOptions(): boolean {
-    return supports(this.context.release, 'newerCommands');
-  }
-
   /** The prefixes of the large databases that have been flushed. Their stored keys no longer count. */
   get flushed(): ReadonlySet<string> {
     return this.#flushed ?? NONE_FLUSHED;
@@ -143,7 +137,7 @@ export class Database {
 
   /** Throws unless the key is within the size limit and the user has the permission. */
   require(right: 'read' | 'write', key: string, need?: KeyNeed): void {
-    const bytesMax = keyBytesCeilingAt(this.context.release) - this.prefix.length;
+    const bytesMax = limits.keyBytesCeiling - this.prefix.length;
     if (key.length > bytesMax)
       this.refuse('keyBytesMax', `a key of ${key.length} bytes exceeds the limit of ${bytesMax}`);
     const { permissions } = this.context;
@@ -242,7 +236,7 @@ export class Database {
 
   /** Whether a string of this size is read and changed in parts. */
   isPaged(bytes: number): boolean {
-    return bytes > WHOLE_STRING_BYTES_MAX && supports(this.context.release, 'pagedStrings');
+    return bytes > WHOLE_STRING_BYTES_MAX;
   }
 
   /** A missing key gives an empty collection. It becomes the key's value once it has elements and `changed` is called. */
@@ -341,10 +335,8 @@ export class Database {
   expiry(key: string): number | null {
     const { expiresAtMs } = this.#slot(key);
     if (expiresAtMs === 0) return null;
-    const { epochMs, release } = this.context;
     // A relative TTL moves with the cluster's clock, so it can pass the cap of `setExpiry`.
-    const atMs = expiresAtMs + epochMs;
-    return supports(release, 'cappedExpiryTimes') ? Math.min(atMs, Number.MAX_SAFE_INTEGER) : atMs;
+    return Math.min(expiresAtMs + this.context.epochMs, Number.MAX_SAFE_INTEGER);
   }
 
   /** See `Slot.isAbsolute`. */
@@ -441,13 +433,8 @@ export class Database {
 
   /** Keeps a string that has just been read only while it fits into the working set. */
   #keepOrDrop(slot: Slot, bytes: number): void {
-    const { state, release } = this.context;
     this.#stringBytes += bytes;
-    if (
-      this.#stringBytes <= STRINGS_SHARE * state.pages.workingSetBytes ||
-      !supports(release, 'growingWorkBudget')
-    )
-      return;
+    if (this.#stringBytes <= STRINGS_SHARE * this.context.state.pages.workingSetBytes) return;
     this.work.memory.keep(-CONVERTED_COPIES * (slot.record?.length ?? 0));
     this.work.memory.use(bytes);
     slot.value = undefined;
@@ -508,10 +495,10 @@ export class Database {
       slot.record === undefined ? 0 : MEMORY.key + Math.min(slot.record.length, READ_BYTES_MAX);
     this.work.hold(OVERHEAD_BYTES.key + key.length, MEMORY.key + key.length + recordBytes);
     if (slot.record !== undefined) this.work.earnKey();
-    this.work.charge(COST.key + this.work.costOfUnusedValue(slot.record));
+    this.work.charge(COST.key);
     // The charge for decoding a string also covers rewriting it, so every request decodes it.
     if (slot.type === 'string') slot.value = undefined;
-    else if (this.work.ignoresCaches && slot.value !== undefined) {
+    else if (slot.value !== undefined) {
       slot.cached = slot.value as Collection;
       slot.value = undefined;
     }

@@ -124,7 +124,7 @@ export class Dictionary {
 
   /** Whether reading all entries costs less than looking up this many of them. */
   isFasterToScan(lookups: number): boolean {
-    return this.collection.hasSizes && this.isHashed && lookups > this.#tree.leafCount;
+    return this.isHashed && lookups > this.#tree.leafCount;
   }
 
   deleteWhere(isDeleted: (key: string, value: string) => boolean): void {
@@ -174,9 +174,9 @@ export class Dictionary {
   page(cursor: number, wanted: number): { entries: Entry[]; cursor: number } {
     const tree = this.#tree;
     if (!this.isHashed) return { entries: this.entries(), cursor: 0 };
-    const { hasSizes, workingSetBytes } = this.collection;
+    const { workingSetBytes } = this.collection;
     const fitting = Math.ceil((PAGE_SHARE * workingSetBytes * this.size) / tree.bytes);
-    const count = hasSizes ? Math.min(wanted, fitting) : wanted;
+    const count = Math.min(wanted, fitting);
     const from = this.#countBelow(cursor);
     if (from + count >= this.size) return { entries: this.entries(from), cursor: 0 };
     // Entries with the same hash belong to one page.
@@ -187,7 +187,7 @@ export class Dictionary {
 
   /** Whether this many entries are visited in the order of their pages. */
   isOrdered(count: number): boolean {
-    return count >= ORDERED_ENTRIES_MIN && this.collection.hasSizes;
+    return count >= ORDERED_ENTRIES_MIN;
   }
 
   /** Maps the positions of `ranks`, starting with that of the lowest. */
@@ -226,10 +226,10 @@ export class Dictionary {
  * same range in all dictionaries, so unions, intersections and differences can be computed range by range.
  */
 export function hashRanges(dictionaries: readonly Dictionary[]): HashRange[] {
-  const { hasSizes, workingSetBytes } = (dictionaries[0] as Dictionary).collection;
+  const { workingSetBytes } = (dictionaries[0] as Dictionary).collection;
   const bytes = dictionaries.reduce((sum, { memoryBytes }) => sum + memoryBytes, 0);
   const rangeBytes = Math.max(RANGE_SHARE * workingSetBytes, RANGE_BYTES_MIN * dictionaries.length);
-  const length = hasSizes ? Math.max(1, Math.ceil(bytes / rangeBytes)) : 1;
+  const length = Math.max(1, Math.ceil(bytes / rangeBytes));
   const boundAt = (at: number): number => Math.floor((HASHES * at) / length);
   return Array.from({ length }, (_, at) => ({ from: boundAt(at), to: boundAt(at + 1) }));
 }

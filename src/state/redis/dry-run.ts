@@ -6,7 +6,7 @@ import { rangeOf } from '../../api/transaction.ts';
 import { option } from './arguments.ts';
 import { channelsOf, containersOf, keysOf, rightOf, type Command, type CommandRow } from './command.ts';
 import { parseFlags } from './flags.ts';
-import { channelsAt, needAt, NO_KEYS } from './key-spec.ts';
+import { needAt, NO_KEYS } from './key-spec.ts';
 import { portRows, portRowsByName } from './port-commands.ts';
 import { channelKey } from './pubsub.ts';
 
@@ -16,34 +16,14 @@ export interface Denial {
   readonly object: string;
 }
 
-/** Before `functions`, the port also ran FUNCTION. */
+/** Scripts see that the prediction for an unknown subcommand of FUNCTION uses its full name, as for those of the port. */
 const PORT_CONTAINERS = new Set([...containersOf(portRows), 'function']);
 
-const unknownRow = (name: string): CommandRow => ({
-  name,
-  arity: -1,
-  flags: parseFlags('slow'),
-  keys: NO_KEYS,
-});
-
 /** The row of a command that the state machine does not run. */
-function portRowOf(args: readonly string[], release: number): CommandRow {
+function portRowOf(args: readonly string[]): CommandRow {
   const first = option(args[0]);
   const name = args.length > 1 && PORT_CONTAINERS.has(first) ? `${first}|${option(args[1])}` : first;
-  const row = portRowsByName.get(name);
-  if (supports(release, 'exactAclChecks')) return row ?? unknownRow(name);
-  // Scripts see the predictions, so those of the earlier cluster versions keep their mistakes.
-  if (/^(slowlog|latency)$/.test(first)) return unknownRow(first);
-  if (row?.flags.has('manage') === true && !/^(config\|(set|resetstat)|acl\|log)$/.test(name))
-    return unknownRow(name);
-  return (
-    row ?? {
-      name,
-      arity: -1,
-      flags: parseFlags(/^pubsub\|(numpat|.*channels)/.test(name) ? 'slow any_key' : 'slow'),
-      keys: name.endsWith('numsub') ? channelsAt(2, -1) : NO_KEYS,
-    }
-  );
+  return portRowsByName.get(name) ?? { name, arity: -1, flags: parseFlags('slow'), keys: NO_KEYS };
 }
 
 /** The selected database, and the number of databases. */
@@ -61,7 +41,7 @@ export function denialOf(
   release = RELEASE,
 ): Denial | null {
   const prefix = databasePrefix(selected.index);
-  const row = command ?? portRowOf(args, release);
+  const row = command ?? portRowOf(args);
   const right = command === undefined || command.access === 'read' ? 'read' : 'write';
   if (permissions.denies(row.name, args) || !meetsRequirement(permissions, selected, row, right, release))
     return { reason: 'command', object: row.name };

@@ -2,12 +2,11 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { assertError, EPOCH_MS, Redis } from '#test/support/state/redis/redis.js';
 import { Malformed } from '../../api/redis/encoding.ts';
-import { RELEASE } from '../../common/releases.ts';
 import { Tree } from './tree.ts';
 
 /** A machine with a list, in which every scan of a collection throws. */
-function failingWith(t: TestContext, error: Error, release = RELEASE) {
-  const redis = new Redis({}, release);
+function failingWith(t: TestContext, error: Error) {
+  const redis = new Redis();
   const executor = redis.opened.machine.redis;
   const reported: Error[] = [];
   executor.onException = (exception) => reported.push(exception);
@@ -31,21 +30,18 @@ test('a TypeError in a read is reported, and is not described as damage', (t) =>
   assert.deepEqual(reported, [error]);
 });
 
-for (const [release, message] of [
-  [3, /^ERR internal error: a collection is damaged, so the request was not executed$/],
-  [RELEASE, /^ERR internal error: the request was not executed; see the server's log$/],
-] as const)
-  test(`at release ${release}, a TypeError in the log is reported, discards the writes, and has a fixed reply`, (t) => {
-    const error = new TypeError('a bug');
-    const { redis, reported } = failingWith(t, error, release);
-    assertError(redis.block(['set a 1', 'lrange list 0 -1']), message);
-    assertError(
-      redis.call('eval', "redis.call('set', 'a', 1) redis.pcall('lrange', 'list', 0, -1)", 0),
-      message,
-    );
-    assert.deepEqual(reported, [error, error]);
-    assert.equal(redis.call('get', 'a'), null);
-  });
+test('a TypeError in the log is reported, discards the writes, and has a fixed reply', (t) => {
+  const message = /^ERR internal error: the request was not executed; see the server's log$/;
+  const error = new TypeError('a bug');
+  const { redis, reported } = failingWith(t, error);
+  assertError(redis.block(['set a 1', 'lrange list 0 -1']), message);
+  assertError(
+    redis.call('eval', "redis.call('set', 'a', 1) redis.pcall('lrange', 'list', 0, -1)", 0),
+    message,
+  );
+  assert.deepEqual(reported, [error, error]);
+  assert.equal(redis.call('get', 'a'), null);
+});
 
 test('a malformed collection is described as damaged, and is not reported as an exception', (t) => {
   const { redis, reported, read } = failingWith(t, new Malformed());

@@ -3,9 +3,8 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { heldAt } from '#test/support/state/backup/backup.js';
 import { StateBackup } from '../backup/backup.ts';
-import { append, cas, checkSaved, open, remove, run, set, textOf } from '#test/support/state/kv.js';
+import { append, cas, checkSaved, Client, open, remove, run, set, textOf } from '#test/support/state/kv.js';
 import { SHARED_OWNER, type Op } from '../../api/ops.ts';
-import { RELEASE } from '../../common/releases.ts';
 import { collectionOfPage } from '../pages/pages.ts';
 import {
   assertError,
@@ -383,20 +382,18 @@ test('the state machine checks the permissions of every key that a command reach
     assertError(call(line), /^NOPERM User \xc4\x8d\xc4\x8a has no permissions/);
 });
 
-test('from release 4, RENAME, MOVE and COPY pass on the lease and the flags, also of a paged string', () => {
-  for (const release of [3, RELEASE]) {
-    const redis = new Redis({}, release);
-    const { machine } = redis.opened;
-    const lease = redis.client.do(1, { op: 'lease-grant', ttlMs: 500 }).lease ?? 0;
-    redis.client.do(1, set('redis/0/a', 'x', { lease, flags: 7 }));
-    redis.block(['setrange a 20000 x', 'rename a b', 'copy b c', 'renamenx c d', 'move d 1']);
-    const keys = ['redis/0/b', 'redis/1/d'];
-    assert.deepEqual([...machine.leaseKeys(lease)], release === 3 ? [] : keys);
-    for (const key of keys) assert.equal(machine.get(key)?.flags, release === 3 ? 0 : 7);
-    checkSaved(redis.opened);
-    redis.settle();
-    assert.deepEqual([machine.keyCount, redis.pageCount], [release === 3 ? 2 : 0, 0]);
-  }
+test('RENAME, MOVE and COPY pass on the lease and the flags, also of a paged string', () => {
+  const redis = new Redis();
+  const { machine } = redis.opened;
+  const lease = redis.client.do(1, { op: 'lease-grant', ttlMs: 500 }).lease ?? 0;
+  redis.client.do(1, set('redis/0/a', 'x', { lease, flags: 7 }));
+  redis.block(['setrange a 20000 x', 'rename a b', 'copy b c', 'renamenx c d', 'move d 1']);
+  const keys = ['redis/0/b', 'redis/1/d'];
+  assert.deepEqual([...machine.leaseKeys(lease)], keys);
+  for (const key of keys) assert.equal(machine.get(key)?.flags, 7);
+  checkSaved(redis.opened);
+  redis.settle();
+  assert.deepEqual([machine.keyCount, redis.pageCount], [0, 0]);
 });
 
 test('only a user who can write all keys of a shared lease can rename or copy one of them', () => {
@@ -443,12 +440,13 @@ test('keys that were stored before the first Redis request are counted', () => {
   assert.equal(redis.call('dbsize'), 2);
 });
 
-test('at release 3, wall-clock time follows the leader, and a follower only if it differs much', () => {
-  const redis = new Redis({}, 3);
+test('before the first clock command, wall-clock time follows the leader, and a follower only if it differs much', () => {
+  const client = new Client(open().machine);
   const timeFrom = (aheadMs: number, isLeader: boolean): number => {
     const origin = { user: '', epochMs: EPOCH_MS + aheadMs, isLeader };
-    const [seconds, micros] = replyOf(redis.send({ commands: [['time']], origin })) as string[];
-    return Number(seconds) * 1_000 + Number(micros) / 1_000 - EPOCH_MS - redis.nowMs;
+    const request = { database: 0, resp: 2, commands: [['time']], origin } as const;
+    const [seconds, micros] = replyOf(client.do(1, { op: 'redis', request })) as string[];
+    return Number(seconds) * 1_000 + Number(micros) / 1_000 - EPOCH_MS - 1;
   };
   assert.deepEqual(
     [

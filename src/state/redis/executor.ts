@@ -1,19 +1,16 @@
 /** Runs Redis requests: those in the log on the transaction, and read-only ones on the current state. */
 import type { Flush } from '../../api/redis/flushes.ts';
 import { bytesOf } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../common/errors.ts';
-import { releaseOf, supports } from '../../common/releases.ts';
+import { limits } from '../../common/limits.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { AccessView } from '../access/access.ts';
 import type { Permissions } from '../access/permissions.ts';
 import { rangeOf, type KeyRange } from '../../api/transaction.ts';
 import type { ClusterClock } from '../cluster/clock.ts';
-import { keyBytesCeilingAt } from '../format/key-sizes.ts';
 import type { AtomicRemoval } from '../keys/atomic-removal.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import type { Quotas } from '../keys/quotas.ts';
 import type { Leases } from '../leases/leases.ts';
-import { Release3Work } from './legacy/work.ts';
 import { namespaces } from '../format/namespaces.ts';
 import {
   COLLECTION,
@@ -76,7 +73,7 @@ import { joinedRanges } from './flush-all.ts';
 import { MEMORY } from './request-memory.ts';
 import type { Slot } from './slot.ts';
 import type { KeyStatistics, RedisState, StoredScript } from './state.ts';
-import { findCommandAt, tooNewCommand, unknownCommand } from './table.ts';
+import { findCommand, unknownCommand } from './table.ts';
 import { COST, Work } from './work.ts';
 
 /** The replies to most writes. */
@@ -140,10 +137,9 @@ export class RedisExecutor {
   /** Each lookup in the storage lets the replica send a heartbeat that is due. */
   readonly #pulse = (): void => void this.#parts.storage.get(namespaces.redis);
   /** Counts the work of each request in the log. The collections in the `BatchCache` refer to it. */
-  #work: Work;
-  /** The cluster version that `#work` counts for. */
-  #workRelease: number;
-  #readWork: Work | null = null;
+  readonly #work = new Work(this.#pulse);
+  /** The budget that all local reads share, because creating one costs as much as a lookup. */
+  readonly #readWork = new Work(() => this.#onLongRead());
   #reads = 0;
   /** The state of the current local read. */
   #isReadLong = false;
@@ -155,8 +151,6 @@ export class RedisExecutor {
 
   constructor(parts: ExecutorParts) {
     this.#parts = parts;
-    this.#workRelease = parts.release();
-    this.#work = this.#newWork();
   }
 
   /** Makes results list the keys that were used, for the audit log. */
@@ -166,9 +160,6 @@ export class RedisExecutor {
 
   /** Called at the start of each log entry. */
   beginEntry(index: number): void {
-    const release = this.#parts.release();
-    if (release !== this.#workRelease) this.#work = this.#newWork();
-    this.#workRelease = release;
     this.#work.beginEntry(index);
     this.#parts.changeLimit.beginEntry();
   }
@@ -184,25 +175,22 @@ export class RedisExecutor {
     const { txn, keys, state, cache, clock, access, liveImport, changeLimit } = this.#parts;
     if (request.tag !== undefined && state.observer !== null)
       return state.observer.executing(request.tag, () => this.run({ ...request, tag: undefined }));
-    // Earlier releases cannot decode such a request.
-    if (request.database >= DEFAULT_DATABASES && !supports(this.#parts.release(), 'databaseCount'))
-      return failed('not-applied');
     const work = this.#work;
     if (work.isEntryFull) return failed('deferred');
     keys.turnOnRedis();
     const { origin = NO_ORIGIN, watched, commands } = request;
     if (isServerCommand(commands[0]))
-      return runServerCommand(state.pubsub, commands[0], txn.stampMs, this.#parts.release())
+      return runServerCommand(state.pubsub, commands[0], txn.stampMs)
         ? { status: 'ok', version: 0 }
         : failed('not-applied');
     const epochMs = clock.epochMs ?? state.adoptEpoch(origin);
     const permissions = access.isOn ? access.permissionsOf(origin.user) : null;
-    const hasShortcuts = txn.options.hasRedisShortcuts || !work.ignoresCaches;
+    const hasShortcuts = txn.options.hasRedisShortcuts;
     work.begin(this.#parts.settings.values, commands);
     const direct = hasShortcuts && !liveImport.isActive ? this.#runAsPut(request, permissions) : null;
     if (direct !== null) return direct;
     // The start and the end of an import change keys without their slots. It can neither split nor skip the writes of its source.
-    const imports = isImport(request, this.#workRelease);
+    const imports = isImport(request);
     const seed = work.seed(txn.stampMs, keys.version);
     const isChanged = watched !== undefined && this.#hasAnyChanged(watched);
     const known = cache.begin(!hasShortcuts || imports);
@@ -230,7 +218,7 @@ export class RedisExecutor {
       sharedKeysOf: this.#sharedKeysOf,
     };
     const db = new Database(context, request.database, request.resp, known);
-    const outcome = isChanged ? NULL_ARRAY : execute(db, request, liveImport, this.#abortLogged);
+    const outcome = isChanged ? NULL_ARRAY : execute(db, request, liveImport, this.#abort);
     this.spentMs += work.end();
     const admission = outcome instanceof Aborted ? 'admitted' : changeLimit.admit(db);
     const reply = typeof admission === 'string' ? outcome : admission;
@@ -270,9 +258,7 @@ export class RedisExecutor {
     stopsIfLong = false,
   ): RedisAnswer {
     const { state, clock, txn, keys, liveImport } = this.#parts;
-    const refusal = tooNewCommand(request, this.#parts.release());
-    if (refusal !== null) throw refusal;
-    const past = request.at === undefined ? null : this.#pastAt(request.at);
+    const past = request.at === undefined ? null : this.#parts.pastAt(request.at);
     const work = this.#beginRead(stopsIfLong);
     work.begin(this.#parts.settings.values, request.commands);
     const context: Context = {
@@ -302,8 +288,8 @@ export class RedisExecutor {
     const outcome = isChanged
       ? NULL_ARRAY
       : request.tag === undefined || state.observer === null
-        ? execute(db, request, liveImport, this.#abortRead)
-        : state.observer.executing(request.tag, () => execute(db, request, liveImport, this.#abortRead));
+        ? execute(db, request, liveImport, this.#abort)
+        : state.observer.executing(request.tag, () => execute(db, request, liveImport, this.#abort));
     const isAborted = outcome instanceof Aborted;
     const reply = isAborted ? new RedisError(work.describe(outcome)) : outcome;
     const encoded = encodeAnySize(reply, request.resp, this.#pulse);
@@ -314,10 +300,7 @@ export class RedisExecutor {
     return { reply, encoded, blocked, accesses, exceeded, isLong, scripts: isAborted ? null : keptBy(db) };
   }
 
-  /** Returns the budget that all local reads share, because creating one costs as much as a lookup. */
   #beginRead(stopsIfLong: boolean): Work {
-    const isGrowing = supports(this.#parts.release(), 'growingWorkBudget');
-    if (this.#readWork?.ignoresCaches !== isGrowing) this.#readWork = this.#newWork(this.#onLongRead);
     this.#isReadLong = false;
     this.#stopsIfLong = stopsIfLong;
     this.#readWork.beginEntry(0);
@@ -326,11 +309,11 @@ export class RedisExecutor {
     return this.#readWork;
   }
 
-  readonly #onLongRead = (): void => {
+  #onLongRead(): void {
     this.#isReadLong = true;
     if (this.#stopsIfLong) throw STOPPED;
     this.#pulse();
-  };
+  }
 
   readonly scriptOf = (sha: string): StoredScript | null => storedScript(this.#parts.state, sha);
 
@@ -394,23 +377,8 @@ export class RedisExecutor {
     return { type, length: collectionField(record, COLLECTION.length), version: recordVersion(record) };
   }
 
-  #pastAt(version: number): PastKeys {
-    if (supports(this.#parts.release(), 'collectionHistory')) return this.#parts.pastAt(version);
-    const message = `the history of Redis collections requires cluster version ${releaseOf('collectionHistory')}`;
-    throw new KvraftError('UNSUPPORTED_VERSION', message);
-  }
-
-  #newWork(pulse = this.#pulse): Work {
-    const isGrowing = supports(this.#parts.release(), 'growingWorkBudget');
-    return isGrowing ? new Work(pulse) : new Release3Work(pulse);
-  }
-
-  /** The reply is stored in the session, so it depends on the cluster version, and never includes the exception's message. */
-  readonly #abortLogged = (error: TypeError): Aborted => {
-    this.onException(error);
-    return new Aborted(supports(this.#parts.release(), 'internalErrorReplies') ? INTERNAL_ERROR : DAMAGED);
-  };
-  readonly #abortRead = (error: TypeError): Aborted => {
+  /** The reply is stored in the session, so it never includes the exception's message. */
+  readonly #abort = (error: TypeError): Aborted => {
     this.onException(error);
     return new Aborted(INTERNAL_ERROR);
   };
@@ -452,7 +420,7 @@ export class RedisExecutor {
     const [name, text] = [args[1] as string, args[2] as string];
     const key = databasePrefix(database) + name;
     const fits =
-      key.length <= keyBytesCeilingAt(this.#parts.release()) &&
+      key.length <= limits.keyBytesCeiling &&
       Math.max(name.length, text.length) <= txn.options.valueBytesMax &&
       text.length <= PUT_SHARE_MAX * this.#work.settings.redisRequestMemoryBytesMax;
     const isAllowed =
@@ -461,15 +429,13 @@ export class RedisExecutor {
     if (!fits || !isAllowed) return null;
     const work = this.#work;
     if (!txn.fitsReply(OK_BYTES.length)) return failed('deferred');
-    if (work.ignoresCaches) {
-      txn.beginUnbudgetedPut(key);
-      const old = txn.get(key);
-      if (old !== undefined) work.earnKey();
-      this.#hideExpiredFields(old);
-      // Every budget covers this charge.
-      work.charge(costOfPlainSet(args));
-      work.end();
-    } else if (!txn.beginSingle(key, true)) return failed('deferred');
+    txn.beginUnbudgetedPut(key);
+    const old = txn.get(key);
+    if (old !== undefined) work.earnKey();
+    this.#hideExpiredFields(old);
+    // Every budget covers this charge.
+    work.charge(costOfPlainSet(args));
+    work.end();
     this.#parts.cache.invalidate(database, name);
     put(txn, key, { value: new Writer().chars(text).written(), flags: 0, ttlMs });
     return txn.commit(DONE);
@@ -517,9 +483,8 @@ export class RedisExecutor {
         rebaseExpiry(slot.record, db?.isImport === true ? timeBase.imported : timeBase.wall, clock.offsets);
       if (slot.record !== old) txn.replace(slot.key, old, slot.record);
     }
-    const hasWaivers = db !== null && supports(db.context.release, 'quotaWaivers');
     const { baseVersion } = txn;
-    const result = txn.commit(success, hasWaivers ? db.quota.rule : 'enforced');
+    const result = txn.commit(success, db === null ? 'enforced' : db.quota.rule);
     if (state.movedIds.size > 0) state.movedIds.clear();
     if (db === null || result.status !== 'ok') return result;
     const { discardedCount } = state.pages;
@@ -569,8 +534,8 @@ const keptBy = ({ scripts, cursors }: Database): readonly KeepCommand[] | null =
 const blockedOf = (db: Database, { watched }: RedisRequest): Blocked | null =>
   watched === undefined ? db.blocked : null;
 
-const isImport = ({ commands, watched }: RedisRequest, release: number): boolean =>
-  watched !== undefined && isImportCommand(commands[0]) && supports(release, 'liveImport');
+const isImport = ({ commands, watched }: RedisRequest): boolean =>
+  watched !== undefined && isImportCommand(commands[0]);
 
 /** Returns the reply, or the reason why the writes must be discarded. */
 function execute(
@@ -584,7 +549,7 @@ function execute(
   if (db.index >= db.databases) return new Aborted(`ERR ${NO_SUCH_DATABASE}`);
   try {
     db.work.memory.keep(argumentMemoryOf(commands));
-    const reply = isImport(request, db.context.release)
+    const reply = isImport(request)
       ? liveImport.run(db, commands, attempt)
       : watched === undefined
         ? attempt(db, commands[0] ?? [])
@@ -625,7 +590,7 @@ function replyTo(db: Database, args: readonly string[]): Reply {
   try {
     if (isKeepCommand(args)) return keepScript(db, args);
     if (args[0] === KEEP_CURSORS) return keepCursors(db, args);
-    const command = findCommandAt(db.context.release, args) ?? unknownCommand(args);
+    const command = findCommand(args) ?? unknownCommand(args);
     if (command instanceof RedisError) throw command;
     return runCommand(db, command, args);
   } catch (error) {

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { crc32 } from 'node:zlib';
 import { largeCase, sample } from '#test/support/full.js';
 import { heldAt } from '#test/support/state/backup/backup.js';
 import { checkSaved, expire, run, setClock } from '#test/support/state/kv.js';
-import { assertError, EPOCH_MS, Redis, wordsOf, type Parsed } from '#test/support/state/redis/redis.js';
+import { EPOCH_MS, Redis, wordsOf, type Parsed } from '#test/support/state/redis/redis.js';
 import { parseAnswer, type Send } from '../../api/collections/commands.ts';
 import { pairsOf } from '../../api/collections/read.ts';
 import { CollectionWriter } from '../../api/collections/write.ts';
@@ -16,7 +15,6 @@ import { MemoryAccount } from '../../common/memory-account.ts';
 import { decodeBlock, encodeBlock } from '../backup/backup-block.ts';
 import { StateBackup } from '../backup/backup.ts';
 import { StateDump } from '../backup/dump.ts';
-import { readUint32 } from '../format/binary.ts';
 import { rawValue, withFieldTimes } from '../format/records.ts';
 import { eventsCommand } from './commands/pubsub.ts';
 import { warningForVersion, type RdbFormat } from './rdb-encoder.ts';
@@ -259,8 +257,8 @@ function backup(): { source: Redis; blocks: Uint8Array[] } {
 }
 
 /** Restores it at the wall-clock time of log time 3,000 in the source. */
-function restore([block]: Uint8Array[], release?: number): { target: Redis; status: string } {
-  const target = new Redis({}, release);
+function restore([block]: Uint8Array[]): { target: Redis; status: string } {
+  const target = new Redis();
   const { machine } = target.opened;
   const id = { backup: 'ab'.repeat(16) };
   setClock(machine, EPOCH_MS + 2_999, 1);
@@ -286,17 +284,6 @@ test('restored fields expire at the same moment', () => {
   target.settle();
   assert.equal(storedLength(target), 1);
   checkSaved(target.opened);
-});
-
-test('an earlier cluster version refuses the commands, a payload and a backup with such fields', () => {
-  const { source, blocks } = backup();
-  const old = new Redis({}, 5);
-  assertError(call(old, 'HEXPIRE h 1 FIELDS 1 f'), /unknown command/);
-  assert.throws(() => read(old, 'HTTL h FIELDS 1 f'), /HTTL requires version 6/);
-  assertError(old.call('RESTORE', 'h', 0, source.call('DUMP', 'h') as string), /expiry times of hash fields/);
-  assert.equal(restore(blocks, 5).status, 'malformed');
-  const record = source.opened.machine.records.stored(KEY) as Uint8Array;
-  assert.notEqual(readUint32(record, 28), crc32(rawValue(record)), 'as earlier builds compute the checksum');
 });
 
 test('a forged summary in a backup is refused or repaired, and stops no server', () => {

@@ -16,11 +16,11 @@ function assertTotals(redis: Redis): void {
   });
 }
 
-for (const release of [3, 4])
-  test(`the totals follow all changes and restarts at cluster version ${release}`, () => {
-    const redis = new Redis({}, release);
+for (const areSaved of [false, true])
+  test(`the totals follow all changes and restarts, in a state that is saved ${areSaved ? 'with' : 'without'} them`, () => {
+    const redis = new Redis();
     const { machine } = redis.opened;
-    const prng = createPrng(release);
+    const prng = createPrng(areSaved ? 4 : 3);
     const change = (): void => {
       const [key, other, ms] = [`k${prng.below(20)}`, `k${prng.below(20)}`, 10_000 + prng.below(1e8)];
       const commands = [
@@ -42,9 +42,11 @@ for (const release of [3, 4])
     };
     for (let round = 0; round < 8; round++) {
       for (let count = 0; count < 30; count++) change();
+      // Incomplete totals are left out, which gives the bytes of release 3.
+      if (!areSaved) machine.internals.redis.expiries.uncountedFrom = '';
       machine.save();
       machine.load();
-      assert.equal(machine.redis.countExpiries(0), release === 4, 'only release 4 saves the totals');
+      assert.equal(machine.redis.countExpiries(0), areSaved);
       while (!machine.redis.countExpiries(1)) change();
       redis.settle();
       assertTotals(redis);

@@ -22,7 +22,7 @@ export function flushAll(db: Database): number {
 
 /** Adds the databases that only the request itself has written to. */
 function withChanged({ slots, work, context: { state } }: Database, indexes: readonly number[]): number[] {
-  work.examineSlots(slots.length, slots.length);
+  work.examineSlots(slots.length);
   const all = new Set(indexes);
   for (const { key, isChanged } of slots) if (isChanged) all.add(state.databaseOf(key) as number);
   return [...all];

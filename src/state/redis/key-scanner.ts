@@ -83,7 +83,7 @@ export class KeyScanner {
   /** See `Database.size`. */
   get size(): number {
     const known = this.#sizes.get(this.#db.index);
-    this.#db.work.examineSlots(known === undefined ? this.#db.slots.length : 0, this.#db.slots.length);
+    this.#db.work.examineSlots(known === undefined ? this.#db.slots.length : 0);
     if (known !== undefined) return known;
     const isFlushed = this.#db.isFlushed(this.#db.prefix);
     let size = isFlushed ? 0 : this.#db.context.state.keyCount(this.#db.index);
@@ -95,8 +95,7 @@ export class KeyScanner {
     for (const { key, record, type } of this.#db.slots)
       if (key.startsWith(this.#db.prefix))
         size += Number(type !== null) - Number(record !== undefined && !isFlushed);
-    // Release 3 charges for each count of the stored keys.
-    if (this.#db.context.state.isOn) this.#sizes.set(this.#db.index, size);
+    this.#sizes.set(this.#db.index, size);
     return size;
   }
 
@@ -118,16 +117,13 @@ export class KeyScanner {
     if (size !== undefined) this.#sizes.set(this.#db.index, size + growth);
   }
 
-  /** Scans the stored keys of this database, until `continuesAfter` returns false for a hidden one. */
+  /** Scans the stored keys of this database, until `continuesAfter` returns false for a hidden one. Those differ between servers, so they cost no work. */
   #stored(
     range: KeyRange,
     continuesAfter = (_hidden: string): boolean => true,
   ): Iterable<readonly [key: string, record: Uint8Array]> {
     if (this.#db.context.state.keyCount(this.#db.index) === 0) return [];
-    return this.#db.context.scan(range, (record, key) => {
-      this.#db.work.passHidden(record);
-      return continuesAfter(key);
-    });
+    return this.#db.context.scan(range, (_record, key) => continuesAfter(key));
   }
 
   *#keysIn(
@@ -140,7 +136,7 @@ export class KeyScanner {
     for (const { key, record, type } of this.#created)
       if ((record === undefined || isFlushed) && type !== null && isInRange(range, key))
         created.push([key, type]);
-    this.#db.work.examineSlots(this.#created.size, this.#db.slots.length);
+    this.#db.work.examineSlots(this.#created.size);
     this.#db.work.charge(costOfSorting(created.length));
     created.sort(([a], [b]) => (a < b ? 1 : -1));
     for (const [key, record] of isFlushed ? [] : this.#stored(range, continuesAfter)) {
@@ -148,10 +144,9 @@ export class KeyScanner {
         yield created.pop() as [string, KeyType];
       const slot = this.#known.get(this.#db.index, key.slice(this.#db.prefix.length));
       const type = slot?.usedBy === this.#db ? slot.type : (collectionType(record) ?? 'string');
-      this.#db.work.charge(this.#db.work.costOfUnusedValue(record));
       if (type !== null) yield [key, type];
       // Passing a key that the request has deleted takes as long as visiting one.
-      else this.#db.work.examineSlots(COST.key / COST.slot, 0);
+      else this.#db.work.charge(COST.key);
     }
     yield* created.reverse();
     return undefined;

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkSaved } from '#test/support/state/kv.js';
 import { assertError, lowerSettings, Redis } from '#test/support/state/redis/redis.js';
-import { RELEASE } from '../../common/releases.ts';
+import { dropBranchSizes } from '#test/support/state/redis/unsized-branches.js';
 import { checkState } from '../saved/check-state.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
-import { collectionOfPage, isWholePage, PageStore } from '../pages/pages.ts';
+import { collectionOfPage, PageStore } from '../pages/pages.ts';
 import { livePages } from './saved-pages.ts';
 import { largeCase } from '#test/support/full.js';
 
@@ -41,17 +41,17 @@ const TRIMS = [
   [`XADD stream MINID ${SIZE - 8} * f ${element(0)}`, 'stream', 10],
 ] as const;
 
-for (const release of [3, RELEASE])
-  test(`a trim of a collection of release ${release} reads few leaves, and its pages are freed later`, () => {
+for (const hasSizes of [false, true])
+  test(`a trim of a collection ${hasSizes ? 'with' : 'without'} sizes in its branches reads few leaves, and its pages are freed later`, () => {
     for (const [command, key, kept] of TRIMS) {
-      const redis = new Redis({}, release);
+      const redis = new Redis();
       fill(redis);
-      redis.opened.machine.upgrade(RELEASE, 0);
+      if (!hasSizes) dropBranchSizes(redis);
       redis.call('DEL', key === 'list' ? 'stream' : 'list');
       redis.settle();
       const leaves = leavesRead(redis, () => redis.call(...command.split(' ')));
-      // Release 3 has no sizes, so the smaller side of each cut is read.
-      assert(leaves <= (release === 3 && key === 'list' ? SIZE / 6 : 12), `${command}: ${leaves}`);
+      // Without sizes, the smaller side of each cut is read.
+      assert(leaves <= (!hasSizes && key === 'list' ? SIZE / 6 : 12), `${command}: ${leaves}`);
       const bytes = kept * (key === 'list' ? 900 : 921) + (key === 'list' ? 0 : 37);
       assert.equal(redis.call('MEMORY', 'USAGE', key), 56 + key.length + bytes, command);
       checkSaved(redis.opened);
@@ -76,11 +76,6 @@ test('deleting a trimmed collection frees all its pages, and check-store finds a
   assert.throws(
     () => checkState(damaged),
     new RegExp(`collection ${collectionOfPage(key)} belongs to no tree`),
-  );
-  const pages = [...damaged.range(prefixRange(namespaces.page))];
-  assert(
-    pages.some(([, bytes]) => !isWholePage(bytes, false)),
-    'release 3 refuses to restore these pages',
   );
   redis.call('DEL', 'list');
   redis.settle();
@@ -115,11 +110,11 @@ const BULK_COMMANDS = [
 ];
 
 test(
-  'requests that outgrow their working set have the results of release 3, and leave no pages behind',
+  'requests that outgrow their working set have the results of those that fit, and leave no pages behind',
   largeCase,
   () => {
-    const [old, current] = [new Redis({}, 3), new Redis({ workingSetBytes: 64 * 1024 })];
-    for (const redis of [old, current]) {
+    const [fitting, current] = [new Redis(), new Redis({ workingSetBytes: 64 * 1024 })];
+    for (const redis of [fitting, current]) {
       redis.call('ZADD', 'z', ...range(600, (at) => [at % 7, member(at)]).flat());
       redis.call('SADD', 'a', ...range(600, (at) => member(at + 200)));
       redis.call('SADD', 'b', ...range(600, (at) => member(at + 400)));
@@ -133,7 +128,7 @@ test(
     for (const command of BULK_COMMANDS.flatMap((line) => ['DEL out', ...line.split('; ')])) {
       const reply = current.call(...command.split(' '));
       assert(!(reply instanceof Error), command);
-      assert.deepEqual(reply, old.call(...command.split(' ')), command);
+      assert.deepEqual(reply, fitting.call(...command.split(' ')), command);
     }
     current.settle();
     const { stored } = current;

@@ -107,7 +107,7 @@ test('clients cannot change the imported databases', () => {
   assert.equal(redis.call('incr', 'k'), 2);
 });
 
-test('an import requires permissions on its databases, and cluster version 4', () => {
+test('an import requires permissions on its databases', () => {
   const redis = following();
   redis.block(['import|apply a secret']);
   for (const change of [
@@ -121,7 +121,6 @@ test('an import requires permissions on its databases, and cluster version 4', (
   assert.deepEqual(statusOf(redis), { ...NO_IMPORT, takesReports: true });
   for (const line of ['import|begin b 0', 'import|apply a x', 'import|end a'])
     assertError(redis.block([line]), /^NOPERM/);
-  assertError((new Redis({}, 3).block(['import|begin a 0']) as Parsed[])[0], /unknown command/);
 });
 
 test('key patterns allow an import only together with FLUSHDB', () => {

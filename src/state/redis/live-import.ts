@@ -12,7 +12,6 @@ import { OK, RedisError, type Reply } from '../../api/redis/reply.ts';
 import { databasePrefix } from '../../api/redis/request.ts';
 import type { Commands } from '../../api/collections/commands.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
-import { supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { rangeOf } from '../../api/transaction.ts';
 import type { AtomicRemoval } from '../keys/atomic-removal.ts';
@@ -155,7 +154,7 @@ export class LiveImport {
         this.#metadata.value = { ...NONE, switched: distinct([...saved.switched, ...saved.following]) };
         this.#holdExpiry(false, db.context.stampMs);
       });
-    else if (fault !== undefined && supports(db.context.release, 'importReports')) {
+    else if (fault !== undefined) {
       const state = IMPORTER_STATES.find((each) => each === checkpoint) ?? syntaxError();
       const report = { state, fault: decodeUtf8(fault), atMs: db.context.stampMs };
       db.afterCommit.push(() => (this.#metadata.value = { ...saved, report }));
@@ -165,7 +164,7 @@ export class LiveImport {
   }
 
   /** Omits the databases that the user cannot read. */
-  #status({ context: { permissions, release } }: Database): ImportStatus {
+  #status({ context: { permissions } }: Database): ImportStatus & { readonly takesReports: true } {
     const { following, switched, checkpoint } = this.#saved;
     const isReadable = (database: number): boolean => {
       const { start, end } = rangeOf(databasePrefix(database));
@@ -175,7 +174,8 @@ export class LiveImport {
       following: following.filter(isReadable),
       switched: switched.filter(isReadable),
       checkpoint: following.every(isReadable) ? checkpoint : '',
-      ...(supports(release, 'importReports') && { takesReports: true }),
+      // An importer of version 0.6 reports only if it finds this field.
+      takesReports: true,
     };
   }
 

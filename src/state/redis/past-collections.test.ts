@@ -6,6 +6,8 @@ import { RELEASE } from '../../common/releases.ts';
 import { checkSaved, set } from '#test/support/state/kv.js';
 import { Redis } from '#test/support/state/redis/redis.js';
 import { EntryLog } from '../format/entry-log.ts';
+import { namespaces } from '../format/namespaces.ts';
+import { History } from '../history/history.ts';
 import { getSaved } from '../history/saved-history.ts';
 import { bytesOf } from '../history/segment.ts';
 import { largeCase, sample, soak } from '#test/support/full.js';
@@ -85,13 +87,16 @@ test('each earlier collection is exact, and is refused only if it is large and w
   assert(counts.exact > sample(500) && counts.refused > sample(50), JSON.stringify(counts));
 });
 
-test('edits from before the upgrade are not mistaken for an unchanged collection', () => {
-  const redis = new Redis({}, 3);
+test('the edits of release 3 are not mistaken for an unchanged collection', (t) => {
+  const redis = new Redis();
+  const append = t.mock.method(History.prototype, 'append');
   redis.call('rpush', 'a', ...items(200));
+  const history = append.mock.calls[0]?.this as History;
+  // That release has left no entry for an edit, and its upgrade has left a note.
+  t.mock.method(redis.opened.machine.internals.redis.pages, 'noteEdit', () => undefined, { times: 1 });
   redis.call('lset', 'a', 0, 'edited');
-  assert.throws(() => listAt(redis, 'a', 1), { code: 'UNSUPPORTED_VERSION' });
   const reply = listAt(redis, 'a');
-  redis.opened.machine.upgrade(RELEASE, 1);
+  history.append('note', `${namespaces.machine}collectionHistory`, undefined);
   redis.call('del', 'a');
   assert.match(listAt(redis, 'a', 1), /^-WRONGTYPE .* upgraded/);
   assert.equal(listAt(redis, 'a', 2), reply);

@@ -17,6 +17,7 @@ import type { Moment } from '../history/moment.ts';
 import { type HistoryParts, OldKeys, versionError } from '../past/old-keys.ts';
 import type { WithheldValues } from '../past/withheld-values.ts';
 
+/** The history has a note with this key where a cluster with collections left release 3, whose edits have no entries. */
 const UPGRADE_KEY: StateKey = `${namespaces.machine}collectionHistory`;
 
 const editKey = (id: number): StateKey => pageKey(id, 0);
@@ -24,12 +25,6 @@ const editKey = (id: number): StateKey => pageKey(id, 0);
 /** Call this after a transaction that has changed pages of an existing collection. */
 export const noteEdit = (history: History, id: number): void =>
   history.append('page', editKey(id), undefined);
-
-/** Call this when the cluster version gains `collectionHistory`. Earlier edits have left no entries. */
-export function noteUpgrade(history: History, stampMs: number): void {
-  history.stampMs = stampMs;
-  history.append('note', UPGRADE_KEY, undefined);
-}
 
 /** The records and pages that a read-only Redis request sees at an earlier version. */
 export class PastCollections {

@@ -60,8 +60,8 @@ test('a pattern that backtracks too much is detected', () => {
 
 test('expired counts are removed in chunks, which are the same after a restart', () => {
   const counts = Array.from({ length: 12_000 }, (_, at) => [`c${12_000 - at}`, 1] as const);
-  const [steady, restarting, old] = [new Redis(), new Redis(), new Redis({}, 4)];
-  const all = [steady, restarting, old];
+  const [steady, restarting] = [new Redis(), new Redis()];
+  const all = [steady, restarting];
   const left = (): number[] => all.map(({ opened }) => opened.machine.internals.redis.pubsub.topicCount);
   for (const redis of all) {
     update(redis, 1, true, counts);
@@ -73,23 +73,21 @@ test('expired counts are removed in chunks, which are the same after a restart',
     for (const redis of all) assert.equal(update(redis, 1, false, []), 'not-applied');
     assert.deepEqual(
       left().map((count) => count === 0),
-      [isLast, isLast, true],
+      [isLast, isLast],
     );
     assert.equal(restarting.opened.machine.stateHash(), steady.opened.machine.stateHash());
   }
   checkSaved(steady.opened);
 });
 
-test("other clients' patterns make PUBLISH fail only at cluster version 4", () => {
+test("other clients' patterns do not make PUBLISH fail", () => {
   const patterns = Array.from({ length: 1_000 }, (_, at) => [`p${at}:*`.padEnd(1_000, '*'), 1] as const);
   const script =
     "local n = {} for i = 1, 100 do n[i] = redis.call('publish', '7:a', 'm') end return {n[1], n[100]}";
-  for (const redis of [new Redis(), new Redis({}, 4)]) {
-    let messages = 0;
-    redis.opened.machine.pubsub.onMessage = () => messages++;
-    update(redis, 0, true, [['c7:a', 2], ...patterns]);
-    const reply = redis.call('eval', script, 0);
-    if (redis.opened.machine.release === 4) assertError(reply, /redisWorkMsBase/);
-    else assert.deepEqual([reply, messages, redis.call('publish', '7:a', 'm')], [[3, 2], 100, 3]);
-  }
+  const redis = new Redis();
+  let messages = 0;
+  redis.opened.machine.pubsub.onMessage = () => messages++;
+  update(redis, 0, true, [['c7:a', 2], ...patterns]);
+  const reply = redis.call('eval', script, 0);
+  assert.deepEqual([reply, messages, redis.call('publish', '7:a', 'm')], [[3, 2], 100, 3]);
 });

@@ -9,7 +9,6 @@
  *     <server> 0x20 <topic>     the number of the server's clients that subscribe to the topic
  */
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
-import { supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { StateHash } from '../format/state-hash.ts';
@@ -134,19 +133,15 @@ export class PubSub {
 
   /**
    * Sets and renews the counts of a server. Without `isComplete` they are changes, and the result is false if the earlier counts have
-   * expired. With it, the server starts to send all of its counts. Before `chunkedCounts`, that also removes the earlier ones.
+   * expired. With it, the server starts to send all of its counts.
    */
   update(
     server: string,
     isComplete: boolean,
     counts: Iterable<readonly [string, number]>,
     nowMs: number,
-    release: number,
   ): boolean {
-    if (supports(release, 'chunkedCounts')) this.isSweeping = !this.#sweep(server, nowMs);
-    else
-      for (const [other, { expiresAtMs }] of [...this.#servers])
-        if (expiresAtMs <= nowMs || (isComplete && other === server)) this.#forget(other);
+    this.isSweeping = !this.#sweep(server, nowMs);
     if (!isComplete && (this.#servers.get(server)?.expiresAtMs ?? 0) <= nowMs) return false;
     this.#set(server, '', nowMs + SUBSCRIPTIONS_TTL_MS);
     for (const [topic, count] of counts) this.#set(server, topic, count);

@@ -2,22 +2,16 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Redis, wordsOf } from '#test/support/state/redis/redis.js';
 
-test('from release 4, RANDOMKEY reaches the keys after the first thousand, also behind a long prefix', () => {
+test('RANDOMKEY reaches the keys after the first thousand, also behind a long prefix', () => {
   const long = 'b'.repeat(900);
-  for (const release of [3, 4]) {
-    const redis = new Redis({}, release);
-    redis.call(...wordsOf(`mset 1000*(a# v) 40*(${long}# v) ${long} v 9*(\xff\xff# v)`), '', 'v');
-    const keys = Array.from({ length: 40 }, () => {
-      redis.nowMs++;
-      return redis.call('randomkey') as string;
-    });
-    assert.equal(redis.call('exists', ...keys), keys.length);
-    for (const pattern of [/^b+[2-9]/, /^\xff/])
-      assert.equal(
-        keys.some((key) => pattern.test(key)),
-        release === 4,
-      );
-  }
+  const redis = new Redis();
+  redis.call(...wordsOf(`mset 1000*(a# v) 40*(${long}# v) ${long} v 9*(\xff\xff# v)`), '', 'v');
+  const keys = Array.from({ length: 40 }, () => {
+    redis.nowMs++;
+    return redis.call('randomkey') as string;
+  });
+  assert.equal(redis.call('exists', ...keys), keys.length);
+  for (const pattern of [/^b+[2-9]/, /^\xff/]) assert(keys.some((key) => pattern.test(key)));
 });
 
 test('RANDOMKEY fits into the work budget of a script that has created many keys', () => {

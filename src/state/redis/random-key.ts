@@ -2,7 +2,6 @@
  * Chooses a key for RANDOMKEY. The store cannot find a key by its position, so the choice in a large database descends through the
  * prefixes of the keys. It can reach any key, but favors those with a rare prefix.
  */
-import { supports } from '../../common/releases.ts';
 import { rangeOf } from '../../api/transaction.ts';
 import type { Database } from './database.ts';
 import { UNITS_PER_MS } from './work.ts';
@@ -20,7 +19,7 @@ export function randomKey(db: Database): string | null {
   const listed = descent.keysFrom('', '', LISTED_KEYS_MAX);
   if (listed.length === 0) return null;
   let key = pick(listed);
-  if (listed.length < LISTED_KEYS_MAX || !supports(db.context.release, 'randomKeysAnywhere')) return key;
+  if (listed.length < LISTED_KEYS_MAX) return key;
   for (let prefix = '', branch = listed; branch.length >= SAMPLE_KEYS;) {
     const shared = descent.sharedPrefix(prefix, branch[0] as string);
     const samples = descent.sampleBranches(shared);

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { releaseOf } from '../../common/releases.ts';
 import { checkSaved } from '#test/support/state/kv.js';
 import { assertError, Redis } from '#test/support/state/redis/redis.js';
 import { encodeCommand } from '../commands.ts';
@@ -44,14 +43,6 @@ test('the limit follows the smallest member unless it is set, and survives a res
   assert.deepEqual([limitMib(), machine.memory.removalCommand([0, 1, 2])], [20, null]);
   machine.apply(machine.memory.removalCommand([0, 1]) ?? assert.fail(), redis.nowMs);
   assert.equal(limitMib(), 32);
-});
-
-test('an earlier cluster version has no limit, and refuses to set one', () => {
-  const redis = new Redis({ requestMemoryBytes: 64 * MIB }, releaseOf('requestMemory') - 1);
-  assert.equal(redis.opened.machine.memory.reportCommand(0), null);
-  assert.equal(note(redis, 0, 16 * MIB), 'malformed');
-  assert.throws(() => change(redis, 16 * MIB));
-  assert.equal(redis.opened.machine.settings[SETTING], Number.MAX_SAFE_INTEGER);
 });
 
 test('every way to use much memory is refused, and changes nothing', largeCase, () => {

@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { heldAt } from '#test/support/state/backup/backup.js';
 import { checkSaved, expire, open, run, type Opened } from '#test/support/state/kv.js';
 import { Redis, type Parsed } from '#test/support/state/redis/redis.js';
+import { dropBranchSizes } from '#test/support/state/redis/unsized-branches.js';
 import { createPrng, type Prng } from '../../base/prng.ts';
-import { RELEASE } from '../../common/releases.ts';
 import { StateBackup } from '../backup/backup.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { PAGE_KEY_BYTES } from '../pages/pages.ts';
@@ -89,7 +89,7 @@ test('a snapshot and a restored backup continue like their source while detached
   for (let seed = 1; seed <= SEEDS; seed++) {
     const prng = createPrng(seed);
     const options = seed % 2 === 0 ? { workingSetBytes: 64 * 1024 } : {};
-    const source = new Redis(options, seed % 3 === 0 ? 3 : RELEASE);
+    const source = new Redis(options);
     const restored = new Redis(options);
     const { machine } = source.opened;
     let snapshot = null as Opened | null;
@@ -100,7 +100,10 @@ test('a snapshot and a restored backup continue like their source while detached
     };
     for (let step = 0; step < STEPS; step++) {
       const about = `seed ${seed}, step ${step}`;
-      if (step === 8) machine.upgrade(RELEASE, source.nowMs);
+      if (step === 8 && seed % 3 === 0) {
+        dropBranchSizes(source);
+        snapshot = null;
+      }
       const change = drawChange(prng, step);
       source.block(change);
       restored.block(change);

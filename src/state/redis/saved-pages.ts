@@ -81,7 +81,7 @@ export function checkPages(
     const id = collectionOfPage(key);
     if (!ids.has(id) && state.get(discardedKey(id)) === undefined) throw damaged(id, 'belongs to no key');
     ids.add(id);
-    if (!isWholePage(bytes, true) && !isWholePage(bytes, false)) throw damaged(id, 'is damaged');
+    if (!isWholePage(bytes)) throw damaged(id, 'is damaged');
     hash.addEntry(key, bytes.subarray(0, CRC_BYTES));
   }
   for (const [id, roots] of owners) if (roots !== null) checkReferences(state, id, roots);

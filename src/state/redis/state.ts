@@ -7,7 +7,6 @@ import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
 import type { KeyRange } from '../../api/access-change.ts';
 import { rangeOf } from '../../api/transaction.ts';
-import { epochOfRequest } from '../legacy/request-clock.ts';
 import { MetadataEntry } from '../format/metadata.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { collectionId, contentBytes, recordVersion } from '../format/records.ts';
@@ -34,6 +33,8 @@ const HEADER_KEY: StateKey = `${namespaces.machine}redis`;
 const BUCKETS = 4_096;
 /** The pause between batches of discarded pages, in log time. */
 const REMOVAL_INTERVAL_MS = 20;
+/** How far a server's estimate must be from the replicated epoch to replace it. A follower's is off by the network delay. */
+const EPOCH_TOLERANCE_MS = { leader: 20, follower: 1_000 } as const;
 
 /** What this server has seen of the keys, for INFO. */
 export interface KeyStatistics {
@@ -126,8 +127,9 @@ export class RedisState implements DatabaseObserver {
   }
 
   /** The epoch for a request from this origin, before the first clock command. */
-  epochFor(origin: RequestOrigin): number {
-    return epochOfRequest(origin, this.#epochMs);
+  epochFor({ epochMs, isLeader }: RequestOrigin): number {
+    const toleranceMs = EPOCH_TOLERANCE_MS[isLeader ? 'leader' : 'follower'];
+    return epochMs !== 0 && Math.abs(epochMs - this.#epochMs) > toleranceMs ? epochMs : this.#epochMs;
   }
 
   adoptEpoch(origin: RequestOrigin): number {
@@ -245,10 +247,10 @@ export class RedisState implements DatabaseObserver {
     return this.isOn ? [...this.#fixedCounters, ...this.#furtherCounters] : [];
   }
 
-  save(withExpiries: boolean): void {
+  save(): void {
     if (!this.isOn) return;
     const numbers = [...this.#fixedCounters, ...this.#created].map(encodeNumber).join('');
-    const expiries = withExpiries && this.expiries.uncountedFrom === null ? this.expiries.saved : '';
+    const expiries = this.expiries.uncountedFrom === null ? this.expiries.saved : '';
     const further = this.#furtherCounters.map(encodeNumber).join('');
     const rest = expiries === '' && further === '' ? '' : encodeText(expiries) + further;
     this.#storage.put(HEADER_KEY, bytesOf(numbers + rest));

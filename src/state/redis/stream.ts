@@ -187,7 +187,7 @@ export class Stream {
   entry(id: StreamId, isIdOnly = false): Entry {
     const value = this.#entries.get(encodeId(id));
     if (value === undefined) return { id, fields: null };
-    return { id, fields: isIdOnly && this.#collection.hasSizes ? [] : this.#fieldsOf(value) };
+    return { id, fields: isIdOnly ? [] : this.#fieldsOf(value) };
   }
 
   range(first: StreamId, last: StreamId, count: number, isReverse = false): Entry[] {
@@ -343,9 +343,7 @@ export class Stream {
   }
 
   deleteConsumer(group: Group, consumer: Consumer): void {
-    if (this.#collection.hasSizes) this.#removeOwned(group, consumer);
-    else
-      for (const { id } of this.pending(group, consumer, 0n, ID_MAX, Infinity)) this.acknowledge(group, id);
+    this.#removeOwned(group, consumer);
     this.#consumers.delete(prefixOf(group) + consumer.name);
   }
 
@@ -372,7 +370,7 @@ export class Stream {
     const tree = consumer ? this.#owned : this.#pending;
     const found: Delivery[] = [];
     tree.scan(...span(tree, prefixOf(consumer ?? group), first, last), false, (key, value) => {
-      const isAtHand = tree === this.#pending && this.#collection.hasSizes;
+      const isAtHand = tree === this.#pending;
       const reader = new Reader(
         isAtHand ? value : (this.#pending.get(prefixOf(group) + key.slice(-ID_BYTES)) as string),
       );

@@ -1,9 +1,6 @@
 /** The table of the Redis commands that the state machine runs. `port-commands.ts` has those that concern a connection or a server. */
-import { invalid, type KvraftError } from '../../common/errors.ts';
-import { RELEASE, releaseOf, supports } from '../../common/releases.ts';
-import { upgradeRequired } from '../../api/operations.ts';
-import { arityError, NO_SUCH_DATABASE, option } from './arguments.ts';
-import { channelsOf, containerOf, containersOf, hasArity, keysOf, rightOf, type Command } from './command.ts';
+import { arityError, option } from './arguments.ts';
+import { channelsOf, containersOf, hasArity, keysOf, rightOf, type Command } from './command.ts';
 import { bitCommands } from './commands/bits.ts';
 import { dumpCommands } from './commands/dump.ts';
 import { functionCommands } from './commands/functions.ts';
@@ -51,7 +48,7 @@ export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
   hyperloglog: hyperLogLogCommands,
   geo: geoCommands,
   pubsub: pubsubCommands,
-  scripting: [scriptCommands, functionCommands].flatMap((rowsFor) => rowsFor({ find: findCommandAt, rowOf })),
+  scripting: [scriptCommands, functionCommands].flatMap((rowsFor) => rowsFor({ find: findCommand, rowOf })),
 };
 
 export const commands: readonly Command[] = Object.values(commandGroups).flat();
@@ -92,40 +89,6 @@ export function findCommand(args: readonly string[]): Command | RedisError | nul
   if (command !== undefined) return hasArity(command, args) ? command : arityError(command.name);
   const container = option(args[0]);
   return containers.has(container) ? unknownSubcommand(container, args[1]) : null;
-}
-
-/** The features of the commands and containers that were added after the first release with Redis commands. */
-const laterFeatures = new Map(
-  commands.flatMap(({ name, feature }) => {
-    if (feature === 'redis') return [];
-    const first = commands.find((row) => containerOf(row.name) === containerOf(name));
-    return [[first?.feature === feature ? containerOf(name) : name, feature] as const];
-  }),
-);
-
-/** The release that a command needs, or null if the cluster version has it or no release does. */
-function missingRelease([name, subcommand]: readonly string[], release: number): number | null {
-  const feature =
-    laterFeatures.get(option(name)) ?? laterFeatures.get(`${option(name)}|${option(subcommand)}`);
-  return feature === undefined || supports(release, feature) ? null : releaseOf(feature);
-}
-
-/** Like `findCommand`, for the state machine: a command of a later release is unknown, as it is to the servers that run this one. */
-export function findCommandAt(release: number, args: readonly string[]): Command | RedisError | null {
-  if (release === RELEASE || missingRelease(args, release) === null) return findCommand(args);
-  const name = option(args[0]);
-  return laterFeatures.has(name) ? null : unknownSubcommand(name, args[1]);
-}
-
-/** Returns the error for a request with a command or a database that the cluster version does not have yet, or null. */
-export function tooNewCommand({ database, commands }: RedisRequest, release: number): KvraftError | null {
-  if (release === RELEASE) return null;
-  if (database >= DEFAULT_DATABASES && !supports(release, 'databaseCount')) return invalid(NO_SUCH_DATABASE);
-  for (const args of commands) {
-    const needed = missingRelease(args, release);
-    if (needed !== null) return upgradeRequired(option(args[0]).toUpperCase(), needed, release);
-  }
-  return null;
 }
 
 export function unknownSubcommand(container: string, name: string | undefined): RedisError {

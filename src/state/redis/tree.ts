@@ -8,7 +8,7 @@ import { copyText, Malformed, type Writer } from '../../api/redis/encoding.ts';
 import { Branch, childOf, type Child } from '../pages/branch.ts';
 import type { ByteReader } from '../pages/byte-reader.ts';
 import { Leaf } from '../pages/leaf.ts';
-import { bytesBelow, childFor, countOf, decodeNode, encodeNode } from '../pages/node.ts';
+import { bytesBelow, childFor, countOf, decodeInlineRoot, encodeNode } from '../pages/node.ts';
 import { ENTRY_OVERHEAD_BYTES, type Node } from '../pages/node.ts';
 import { COST, costOfBytes, costOfComparing, type Work } from './work.ts';
 
@@ -23,8 +23,6 @@ const DEPTH_MAX = 64;
 /** The pages of one collection, with its uncommitted changes. */
 export interface Pages {
   readonly work: Work;
-  /** True if branches store the sizes of their children, and subtrees can be detached. */
-  readonly hasSizes: boolean;
   /** How often `shrink` has dropped pages. */
   readonly drops: number;
   load(page: number): Node;
@@ -72,7 +70,7 @@ export class Tree {
       return;
     }
     this.bytes = reader.number();
-    this.#storedRoot = reader.number() || decodeNode(reader, 0, false);
+    this.#storedRoot = reader.number() || decodeInlineRoot(reader);
     this.reopen();
   }
 
@@ -105,7 +103,7 @@ export class Tree {
     if (this.count === 0) return;
     writer.number(this.bytes);
     writer.number(this.rootPage);
-    if (typeof root !== 'number' && root.page === 0) encodeNode(writer, root, false);
+    if (typeof root !== 'number' && root.page === 0) encodeNode(writer, root);
   }
 
   /** The page number of a stored root; 0 if it is inline. */
@@ -116,11 +114,6 @@ export class Tree {
 
   get work(): Work {
     return this.#pages.work;
-  }
-
-  /** See `Pages.hasSizes`. */
-  get hasSizes(): boolean {
-    return this.#pages.hasSizes;
   }
 
   /** An estimate of the number of leaves, which assumes that they are full. */
@@ -209,13 +202,10 @@ export class Tree {
 
   /** Removes the entries from index `from` up to, but not including, `to`. It loads only the pages at both ends of the range. */
   remove(from: number, to: number): void {
-    for (let left = to - from; left > 0;) {
-      const path = this.#seekIndex(from);
-      const removed = Math.min(left, available(path, false));
-      if (removed < left && this.#pages.hasSizes) return this.#removeSubtrees(from, to, depthOf(path));
-      this.#removeAt(path, removed);
-      left -= removed;
-    }
+    if (to <= from) return;
+    const path = this.#seekIndex(from);
+    if (available(path, false) < to - from) this.#removeSubtrees(from, to, depthOf(path));
+    else this.#removeAt(path, to - from);
   }
 
   /** Removes the entries from index `from` up to `to` that `isRemoved` selects, and returns their number. It must not use the tree. */

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DEFAULT_SETTINGS } from '../../api/settings.ts';
-import { Release3Work } from './legacy/work.ts';
 import { assertError, lowerSettings, Redis } from '#test/support/state/redis/redis.js';
 import { LimitExceeded } from './aborted.ts';
 import { UNITS_PER_MS, Work } from './work.ts';
@@ -88,10 +87,6 @@ test('the budget grows with the request and its data up to the ceiling, and the 
   assert(work.budget > BASE);
   work.earnData(1e9, 0);
   assert.deepEqual([work.budget, refusalOf(work)], [2 * BASE, 'redisWorkMsMax']);
-  const old = new Release3Work(() => undefined);
-  old.begin();
-  old.earnData(1e9, 0);
-  assert.equal(old.budget, BASE);
 });
 
 test('requests at different positions in the log have different seeds', () => {

@@ -62,8 +62,6 @@ const ENTRY_WORK_MAX = 10_000_000;
 
 /** Counts the work of one request at a time, and of the log entry that contains it. */
 export class Work {
-  /** Whether every request is charged for the keys and pages that it uses, even if an earlier one has decoded them. */
-  readonly ignoresCaches: boolean = true;
   /** The limits of the current request. */
   settings = DEFAULT_SETTINGS;
   used = 0;
@@ -76,7 +74,7 @@ export class Work {
   readonly scripts = new ChargedScripts();
   /** Lets the server send a heartbeat that is due. `charge` calls it regularly; long work that is not charged must do so itself. */
   readonly pulse: () => void;
-  protected entryUsed = 0;
+  #entryUsed = 0;
   #earned = 0;
   /** The work that does not count towards the budget: free removals and matching. */
   #freeUnits = 0;
@@ -101,12 +99,12 @@ export class Work {
   /** Starts counting for the log entry with this index. */
   beginEntry(index: number): void {
     this.#entryIndex = index;
-    this.entryUsed = this.#entryRequests = 0;
+    this.#entryUsed = this.#entryRequests = 0;
     if (this.#entryScripts.size > 0) this.#entryScripts.clear();
   }
 
   get isEntryFull(): boolean {
-    return this.entryUsed > ENTRY_WORK_MAX;
+    return this.#entryUsed > ENTRY_WORK_MAX;
   }
 
   /** Starts counting for a request with these commands. */
@@ -117,10 +115,10 @@ export class Work {
     this.memory.begin(settings.redisRequestMemoryBytesMax);
     this.#checkAt = PULSE_UNITS;
     this.#entryRequests++;
-    if (this.ignoresCaches) this.scripts.clear();
+    this.scripts.clear();
     for (const args of commands) {
-      this.earn(CREDIT.command + CREDIT.argument * args.length);
-      for (const { length } of args) this.earn(CREDIT.byte * length);
+      this.#earn(CREDIT.command + CREDIT.argument * args.length);
+      for (const { length } of args) this.#earn(CREDIT.byte * length);
     }
   }
 
@@ -128,7 +126,7 @@ export class Work {
   end(): number {
     // Work above the budget was refused before it was done.
     const done = Math.min(this.used, this.budget);
-    this.entryUsed += done + COST.command;
+    this.#entryUsed += done + COST.command;
     return (done - this.saved) / UNITS_PER_MS;
   }
 
@@ -224,14 +222,6 @@ export class Work {
     this.memory.use(bytes + MEMORY.item * items);
   }
 
-  /** The cost of a record's value for a request that only looks at its key. Such a value is not read. */
-  costOfUnusedValue(_record: Uint8Array | undefined): number {
-    return 0;
-  }
-
-  /** Call this for each hidden record that a scan passes. Their number differs between servers, so they are free. */
-  passHidden(_record: Uint8Array): void {}
-
   /**
    * Counts data that the request keeps until it commits, and the memory that it takes.
    *
@@ -264,19 +254,19 @@ export class Work {
     this.memory.setPages(loadedBytes + Math.max(changedBytes, CONVERTED_COPIES * addedBytes));
   }
 
-  /** Charges for examining some of the keys that the request has already used. Release 3 charges for `all` of them. */
-  examineSlots(examined: number, _all: number): void {
+  /** Charges for examining some of the keys that the request has already used. */
+  examineSlots(examined: number): void {
     this.charge(COST.slot * examined);
   }
 
   /** Call this once per request for each key that was stored before the request. */
   earnKey(): void {
-    this.earn(CREDIT.key);
+    this.#earn(CREDIT.key);
   }
 
   /** Call this once per request for stored elements or bytes that it reads. */
   earnData(elements: number, bytes: number): void {
-    this.earn(CREDIT.element * elements + CREDIT.byte * bytes);
+    this.#earn(CREDIT.element * elements + CREDIT.byte * bytes);
   }
 
   /** Runs a read of data that has already earned its work. */
@@ -293,12 +283,12 @@ export class Work {
     this.earnData(page.isLeaf ? page.entries : 0, page.bytes);
     const cost = costOfPage(page.entries, page.bytes);
     this.charge(cost);
-    if (page.readBytes === 0) this.saved += cost;
+    if (page.isCached) this.saved += cost;
   }
 
   /** Notes the charge for compiling a script. The entry pays it only once, so that it has space for many runs of a large script. */
   compiled(digest: string, units: number): void {
-    if (this.#entryScripts.has(digest)) this.entryUsed -= units;
+    if (this.#entryScripts.has(digest)) this.#entryUsed -= units;
     else this.#entryScripts.add(digest);
   }
 
@@ -311,7 +301,7 @@ export class Work {
     return `ERR ${message}, so nothing was executed${advice}; the replicated setting ${setting} is ${this.settings[setting]}`;
   }
 
-  protected earn(units: number): void {
+  #earn(units: number): void {
     this.#earned += units;
   }
 }
@@ -321,8 +311,8 @@ export interface UsedPage {
   readonly entries: number;
   /** The size of its keys and values. */
   readonly bytes: number;
-  /** What this server has read from the storage for it: 0 if it was cached. */
-  readonly readBytes: number;
+  /** True if this server did not have to read it from the storage. */
+  readonly isCached: boolean;
 }
 
 export const costOfPage = (entries: number, bytes: number): number =>

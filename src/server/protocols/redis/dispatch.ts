@@ -1,6 +1,5 @@
 /** Turns each command of a connection into a step, and implements MULTI. */
 import { limits } from '../../../common/limits.ts';
-import { supports } from '../../../common/releases.ts';
 import { arityError, option } from '../../../state/redis/arguments.ts';
 import { containersOf, hasArity, oversizedValue, type Command } from '../../../state/redis/command.ts';
 import { encodeReply, OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
@@ -304,15 +303,7 @@ function reject(client: RedisClient, args: Args, refusal: RedisError): string {
   return encodeReply(error(`EXECABORT Transaction discarded because of: ${reason}`), client.resp);
 }
 
-/** The replies of the cluster versions that have no functions. */
-const WITHOUT_FUNCTIONS: Readonly<Record<string, Reply>> = { 'function|list': [], 'function|flush': OK };
-
 function planData(client: RedisClient, command: Command, args: Args): Step {
-  if (command.feature === 'functions' && !supports(client.setup.service.store.release, 'functions')) {
-    const reply = WITHOUT_FUNCTIONS[command.name];
-    if (reply !== undefined && !client.isGuest)
-      return encodeReply(refuseIfDenied(client, command.name, args) ?? reply, client.resp);
-  }
   const request = { database: client.db, resp: client.resp, commands: [args] };
   const bytes = commandBytes(args);
   const isRead = !client.setup.service.redis.scripts.needsLog(command, args);

@@ -1,5 +1,5 @@
 /** What a read-only replica does with the commands that would change the data of its cluster (docs/adr/0089-roles.md). */
-import { channelBytesMaxAt } from '../../../state/format/key-sizes.ts';
+import { limits } from '../../../common/limits.ts';
 import type { Command } from '../../../state/redis/command.ts';
 import { CHANNEL, channelKey, SHARD_CHANNEL, type Message } from '../../../state/redis/pubsub.ts';
 import type { Handler, PortCommand, RedisClient, Result } from './redis-client.ts';
@@ -33,7 +33,7 @@ export const withReadOnlyError = (reply: string): Result =>
 const publishLocally =
   (kind: Message['kind']): Handler =>
   ({ setup: { service }, principal, deadlineMs }, [, channel = '', payload = '']) => {
-    const bytesMax = channelBytesMaxAt(service.store.release);
+    const bytesMax = limits.redisChannelBytesMax;
     if (channel.length > bytesMax) return error(`ERR a channel name exceeds the limit of ${bytesMax} bytes`);
     const message = { kind, channel, payload, key: null };
     const access = { keys: [channelKey(channel)], right: 'write', action: 'publish', redis: {} } as const;

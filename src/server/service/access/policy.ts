@@ -33,7 +33,6 @@ import {
   namedKeys,
   namesOnlyKeys,
   scannedPrefixes,
-  tooNewCommand,
   usesScripts,
 } from '../../../state/redis/table.ts';
 import type { AccessRequest } from '../requests.ts';
@@ -135,8 +134,7 @@ export class Policy {
     const { machine, self } = this.#setup;
     if (request.type === 'write') {
       const { release } = machine;
-      const invalid =
-        tooNew(request.ops, release) ?? tooNewRedis(request.ops, release) ?? oversizedKey(request, release);
+      const invalid = tooNew(request.ops, release) ?? oversizedKey(request, release);
       if (invalid !== null || request.terms?.isGranted === true) return invalid;
     }
     if (principal === self) return null;
@@ -470,14 +468,6 @@ function* countedByRedis(
     const range = rangeOf(start);
     yield permissions?.usablePartsOf(range) ?? [range];
   }
-}
-
-function tooNewRedis(ops: readonly Op[], release: number): KvraftError | null {
-  for (const op of ops) {
-    const refusal = op.op === 'redis' && op.request !== null ? tooNewCommand(op.request, release) : null;
-    if (refusal !== null) return refusal;
-  }
-  return null;
 }
 
 const runsScript = (request: AccessRequest): boolean =>

@@ -11,8 +11,6 @@ export interface ClientsRequest {
   /** An empty list matches all clients. */
   readonly ids: readonly number[];
   readonly user?: string | undefined;
-  /** Only servers of release 3 send this filter. */
-  readonly exceptId?: number | undefined;
   readonly type?: string | undefined;
   readonly address?: string | undefined;
 }
@@ -105,11 +103,11 @@ export class RedisClients {
   }
 
   /** Returns one line for each client that the request has listed, closed or unblocked. */
-  run({ action, ids, exceptId, type, user, address }: ClientsRequest): string[] {
+  run({ action, ids, type, user, address }: ClientsRequest): string[] {
     const wanted = new Set(ids);
     const lines: string[] = [];
     for (const client of [...this.connected]) {
-      if ((wanted.size > 0 && !wanted.has(client.id)) || client.id === exceptId) continue;
+      if (wanted.size > 0 && !wanted.has(client.id)) continue;
       if ((type ?? client.type) !== client.type || (address ?? client.address) !== client.address) continue;
       if (user !== undefined && user !== client.principal.user) continue;
       client.principal.guard.run(() => {

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Clock } from '../../../base/clock.ts';
 import { MemoryAccount } from '../../../common/memory-account.ts';
-import { RELEASE } from '../../../common/releases.ts';
 import { createPrng } from '../../../base/prng.ts';
 import { ScanCursors } from './cursors.ts';
 
@@ -18,7 +17,7 @@ let lastId = 0;
 function cluster(reaches: () => boolean): [ScanCursors, ScanCursors] {
   const create = (): ScanCursors =>
     new ScanCursors(
-      { release: RELEASE, redis: { cursors: { positionOf: () => undefined } } },
+      { redis: { cursors: { positionOf: () => undefined } } },
       clock,
       new MemoryAccount(),
       () => `id ${++lastId}`,

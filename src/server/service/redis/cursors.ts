@@ -51,7 +51,6 @@ interface Chain {
 }
 
 interface Machine {
-  readonly release: number;
   readonly redis: { readonly cursors: StoredCursorsView };
 }
 
@@ -206,7 +205,7 @@ export class ScanCursors {
   #firstFor(user: string, seed: string, restarts: number, position: string): number {
     const isTaken = (first: number): boolean =>
       (this.#exact(user, { first, name: chainName(user, first), page: 0 }) ?? position) !== position;
-    return firstCursor(this.#machine.release, seed, restarts, isTaken);
+    return firstCursor(seed, restarts, isTaken);
   }
 
   /** Returns the cursor of a page if all servers have this position for it, so that a repeated scan writes nothing. */

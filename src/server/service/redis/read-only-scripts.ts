@@ -1,5 +1,4 @@
 import type { Clock } from '../../../base/clock.ts';
-import { supports } from '../../../common/releases.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import { needsLog, type Command } from '../../../state/redis/command.ts';
 import { isReadOnlyScript, type KeepCommand } from '../../../state/redis/commands/scripts.ts';
@@ -16,13 +15,13 @@ type Run = (args: readonly string[], deadlineMs: number, done: () => void) => vo
  * log without the run. See docs/adr/0036-lua-scripts.md.
  */
 export class ReadOnlyScripts {
-  readonly #machine: Pick<KvStateMachine, 'release' | 'redis'>;
+  readonly #machine: Pick<KvStateMachine, 'redis'>;
   readonly #clock: Clock;
   readonly #run: Run;
   /** The callbacks of each command in flight. */
   readonly #inFlight = new Map<string, (() => void)[]>();
 
-  constructor(machine: Pick<KvStateMachine, 'release' | 'redis'>, clock: Clock, run: Run) {
+  constructor(machine: Pick<KvStateMachine, 'redis'>, clock: Clock, run: Run) {
     this.#machine = machine;
     this.#clock = clock;
     this.#run = run;
@@ -31,9 +30,7 @@ export class ReadOnlyScripts {
   /** Like `needsLog`, but false for a script that cannot write. A script that this server does not have yet goes through the log. */
   needsLog(command: Command, args: readonly string[]): boolean {
     if (!command.isScripting) return needsLog(command, args);
-    const { release, redis } = this.#machine;
-    const runsHere = supports(release, 'localScripts') && isReadOnlyScript(command, args, redis.scriptOf);
-    return !runsHere && needsLog(command, args);
+    return !isReadOnlyScript(command, args, this.#machine.redis.scriptOf) && needsLog(command, args);
   }
 
   /**

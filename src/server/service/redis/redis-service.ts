@@ -3,7 +3,6 @@ import type { Clock } from '../../../base/clock.ts';
 import { silentLogger, type Logger } from '../../../base/logger.ts';
 import { FailureLog } from '../../../common/failure-log.ts';
 import type { KvraftError } from '../../../common/errors.ts';
-import { supports } from '../../../common/releases.ts';
 import { countsCommand, cursorsCommand, eventsCommand } from '../../../state/redis/commands/pubsub.ts';
 import { namedKeys } from '../../../state/redis/table.ts';
 import type { WriteOp, WriteOutcome } from '../requests.ts';
@@ -66,7 +65,6 @@ export class RedisService {
     const memory = new SubscriptionMemory(hub.memory, {
       requestBytesMax: () => hub.machine.settings.redisRequestMemoryBytesMax,
       othersBytes: () => hub.machine.pubsub.bytesExcept(String(serverId), replica.logTime.nowMs()),
-      release: () => hub.machine.release,
     });
     this.subscriptions = new Subscriptions(
       hub,
@@ -81,16 +79,15 @@ export class RedisService {
     let lastId = 0;
     const newId = (): string => `${incarnation} ${++lastId}`;
     this.tracking = new Tracking(hub, replica, clock, newId);
-    this.cursors = new ScanCursors(hub.machine, clock, hub.memory, newId, (fields, done) => {
-      if (!supports(hub.machine.release, 'sharedCursors')) return done();
-      this.#run(cursorsCommand(fields), clock.monotonicMs() + UPDATE_MS_MAX, done);
-    });
+    this.cursors = new ScanCursors(hub.machine, clock, hub.memory, newId, (fields, done) =>
+      this.#run(cursorsCommand(fields), clock.monotonicMs() + UPDATE_MS_MAX, done),
+    );
     this.scripts = new ReadOnlyScripts(hub.machine, clock, (...command) => this.#run(...command));
     hub.machine.access.observe(() => this.clients.closeRevoked(clock));
     hub.machine.pubsub.onCursors = (fields) => this.cursors.learn(fields);
   }
 
-  /** Takes one step in counting the expiring keys of a state from an earlier release. Returns true if none is left. */
+  /** Takes one step in counting the expiring keys of a state that was saved without their totals. Returns true if none is left. */
   countExpiries(): boolean {
     return this.#machine.redis.countExpiries(COUNTED_KEYS_MAX);
   }

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MemoryAccount } from '../../../common/memory-account.ts';
-import { RELEASE } from '../../../common/releases.ts';
 import { SubscriptionMemory } from './subscription-memory.ts';
 
 const MIB = 2 ** 20;
@@ -24,7 +23,6 @@ test('each connection leaves memory for the next, and all of it is released', ()
     const memory = new SubscriptionMemory(account, {
       requestBytesMax: () => Infinity,
       othersBytes: () => 0,
-      release: () => RELEASE,
     });
     const all = [fill(memory, kind), fill(memory, kind)] as const;
     assert.match(all[0].message, /a connection can take three quarters/);
@@ -36,20 +34,10 @@ test('each connection leaves memory for the next, and all of it is released', ()
 });
 
 test('a large server leaves space on the smallest member, which holds the counts of all servers', () => {
-  const replicated = { requestBytesMax: () => 3 * MIB, othersBytes: () => MIB / 2, release: () => RELEASE };
+  const replicated = { requestBytesMax: () => 3 * MIB, othersBytes: () => MIB / 2 };
   const memory = new SubscriptionMemory(new MemoryAccount(), replicated);
   const { topics, message } = fill(memory, 'c');
   assert.match(message, /those of all servers/);
   assert.equal(Math.round(topics.length / 1_000), 5);
   assert.equal(memory.refusal({}, topics, []), null);
-});
-
-test('at cluster version 4, where publishers pay for matching, a server accepts 1,024 patterns', () => {
-  const replicated = { requestBytesMax: () => Infinity, othersBytes: () => 0, release: () => 4 };
-  const memory = new SubscriptionMemory(new MemoryAccount(), replicated);
-  const { subscriber, topics } = fill(memory, 'p');
-  assert.equal(topics.length, 1_024);
-  assert.equal(memory.refusal({}, ['cnews'], ['cnews']), null);
-  memory.charge(subscriber, topics, topics, -1);
-  assert.equal(memory.refusal({}, topics, topics), null);
 });

@@ -1,8 +1,6 @@
 /** Decides which subscriptions fit into memory (docs/adr/0070-memory-accounts.md). */
 import { KvraftError } from '../../../common/errors.ts';
-import { limits } from '../../../common/limits.ts';
 import type { MemoryAccount } from '../../../common/memory-account.ts';
-import { releaseOf, supports } from '../../../common/releases.ts';
 import { PATTERN, replicatedBytesOf } from '../../../state/redis/pubsub.ts';
 
 /** What one connection can take of the memory that the others have left. */
@@ -26,8 +24,6 @@ export interface ReplicatedMemory {
   requestBytesMax(): number;
   /** What the counts of the other servers take. */
   othersBytes(): number;
-  /** The cluster version. */
-  release(): number;
 }
 
 export class SubscriptionMemory {
@@ -37,7 +33,6 @@ export class SubscriptionMemory {
   readonly #heldBy = new WeakMap<object, number>();
   #bytes = 0;
   #replicatedBytes = 0;
-  #patternCount = 0;
 
   constructor(account: MemoryAccount, replicated: ReplicatedMemory) {
     this.#account = account;
@@ -47,14 +42,6 @@ export class SubscriptionMemory {
   /** Why a subscriber cannot add these topics, or null. The `distinct` ones have no subscriber on this server yet. */
   refusal(subscriber: object, topics: readonly string[], distinct: readonly string[]): KvraftError | null {
     if (topics.length === 0) return null;
-    const patternsMax = limits.redisPatternsMaxOfRelease4;
-    if (
-      !supports(this.#replicated.release(), 'freePatternMatching') &&
-      this.#patternCount + patternsIn(distinct) > patternsMax
-    )
-      return tooMany(
-        `a server accepts ${patternsMax} patterns before cluster version ${releaseOf('freePatternMatching')}`,
-      );
     const bytesMax = this.#account.shareOf('subscriptions');
     const left = bytesMax - this.#bytes - sum(topics, subscriptionBytesOf) - sum(distinct, matchingBytesOf);
     if (left < 0) return tooMany(`they would exceed the ${bytesMax} bytes that this server has for them`);
@@ -79,13 +66,9 @@ export class SubscriptionMemory {
     this.#bytes += bytes;
     this.#account.charge(bytes);
     this.#replicatedBytes += step * sum(distinct, replicatedBytesOf);
-    this.#patternCount += step * patternsIn(distinct);
     this.#heldBy.set(subscriber, (this.#heldBy.get(subscriber) ?? 0) + step * heldBytesOf(topics));
   }
 }
-
-const patternsIn = (topics: readonly string[]): number =>
-  sum(topics, (topic) => Number(topic.startsWith(PATTERN)));
 
 const heldBytesOf = (topics: readonly string[]): number =>
   sum(topics, subscriptionBytesOf) + sum(topics, matchingBytesOf);

@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import type { Clock } from '../../../base/clock.ts';
 import { unguarded } from '../../../common/guard.ts';
 import { MemoryAccount } from '../../../common/memory-account.ts';
-import { RELEASE } from '../../../common/releases.ts';
 import { countsCommand } from '../../../state/redis/commands/pubsub.ts';
 import { CHANNEL, SUBSCRIPTIONS_TTL_MS } from '../../../state/redis/pubsub.ts';
 import type { Principal } from '../access/principal.ts';
@@ -17,7 +16,6 @@ const memory = (): SubscriptionMemory =>
   new SubscriptionMemory(new MemoryAccount(), {
     requestBytesMax: () => Infinity,
     othersBytes: () => 0,
-    release: () => RELEASE,
   });
 
 test('a snapshot closes a subscriber whose confirmation is still queued, after the earlier messages', () => {

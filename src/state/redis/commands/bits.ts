@@ -74,13 +74,11 @@ function bitRange([start, end, isBits]: Range, { length }: StringView): [from: n
 const ONES = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll('0', '').length);
 
 function bitcount(db: Database, args: Args): Reply {
-  // Redis 7.2 requires an end, and ignores the range of a missing key.
-  const range = db.hasNewerOptions ? rangeAt(args, 2) : null;
+  const range = rangeAt(args, 2);
   const value = db.stringView(args[1]);
   if (db.typeOf(args[1]) === null) return 0;
-  if (range === null && (args.length === 3 || args.length > 5)) syntaxError();
   if (args.length > 3 && int64(args[2]) > int64(args[3]) && int64(args[2]) < 0n) return 0;
-  const [from, to] = bitRange(range ?? rangeAt(args, 2), value);
+  const [from, to] = bitRange(range, value);
   db.work.charge((to - from) >>> 3);
   const part = value.slice(from >>> 3, Math.ceil(to / 8));
   const end = to - (from & ~7);
@@ -98,10 +96,10 @@ const SEARCH_STEP_BITS = 8 * 4_096;
 function bitpos(db: Database, args: Args): Reply {
   const bit = integer(args[2]);
   if (bit !== 0 && bit !== 1) fail('The bit argument must be 1 or 0.');
-  const range = db.hasNewerOptions ? rangeAt(args, 3) : null;
+  const range = rangeAt(args, 3);
   const value = db.stringView(args[1]);
   if (db.typeOf(args[1]) === null) return bit === 1 ? -1 : 0;
-  const [from, to] = bitRange(range ?? rangeAt(args, 3), value);
+  const [from, to] = bitRange(range, value);
   // A large string is read in steps, because the bit is often near the start.
   const stepBits = typeof value === 'string' ? Infinity : SEARCH_STEP_BITS;
   for (let start = from; start < to; start += stepBits) {
@@ -118,14 +116,14 @@ function bitpos(db: Database, args: Args): Reply {
   return bit === 0 && args.length <= 4 && from < to ? to : -1;
 }
 
-const REDIS_7_OPERATORS = ['and', 'or', 'xor', 'not'];
+const BASIC_OPERATORS = ['and', 'or', 'xor', 'not'];
 /** These compare the first source with the union of the others. */
 const WITH_UNION = ['diff', 'diff1', 'andor'];
-const OPERATORS = [...REDIS_7_OPERATORS, ...WITH_UNION, 'one'];
+const OPERATORS = [...BASIC_OPERATORS, ...WITH_UNION, 'one'];
 
 /** Combines each byte of `result` with that of another source, which counts as padded with zeros. */
 function combine(result: Buffer, other: string, operator: string): Buffer {
-  const operation = REDIS_7_OPERATORS.indexOf(operator);
+  const operation = BASIC_OPERATORS.indexOf(operator);
   for (let at = 0; at < result.length; at++) {
     const a = result[at] as number;
     const b = at < other.length ? other.charCodeAt(at) : 0;
@@ -160,7 +158,7 @@ function resultOf(operator: string, first: string, others: readonly string[], le
 
 function bitop(db: Database, [, name, destination, ...keys]: Args): Reply {
   const operator = option(name);
-  choice(operator, ...(db.hasNewerOptions ? OPERATORS : REDIS_7_OPERATORS));
+  choice(operator, ...OPERATORS);
   if (operator === 'not' && keys.length > 1) fail('BITOP NOT must be called with a single source key.');
   if (WITH_UNION.includes(operator) && keys.length < 2)
     fail(`BITOP ${operator.toUpperCase()} must be called with at least two source keys.`);

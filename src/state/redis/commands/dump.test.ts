@@ -107,9 +107,3 @@ test('the budget grows with the rows of a payload, but not through compression o
   const loop = "while true do redis.call('restore', 'l', 0, ARGV[1], 'replace') end";
   assertError(redis.call('eval', loop, 0, payloadOfRows('hash', members)), /redisWorkMsBase/);
 });
-
-test('release 3 knows neither command', () => {
-  const redis = new Redis({}, 3);
-  assertError(redis.call('dump', 'k'), /unknown command/);
-  assertError(redis.call('restore', 'k', 0, VALUE), /unknown command/);
-});

@@ -4,12 +4,11 @@ import { limitedBytes, LOSSES, type LossKind, type StreamRow } from '../../../ap
 import { decodePayload, encodePayload, type Payload } from '../../../api/redis/rdb/payload.ts';
 import { OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
 import { bytesOf } from '../../../base/byte-strings.ts';
-import { supports } from '../../../common/releases.ts';
 import { idOf, rowBytes, scoreOf, type Row } from '../../../api/collections/read.ts';
 import { fail, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { fillDictionary, fillSortedSet } from '../bulk.ts';
 import { appendAll, Collection } from '../collection.ts';
-import { read, since, write, type Command } from '../command.ts';
+import { read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { ExpiringHash } from '../expiring-hash.ts';
 import { oneKey } from '../key-spec.ts';
@@ -20,10 +19,10 @@ import { outlineOf, rowsOf } from '../value-rows.ts';
 import { COST, costOfBytes, OVERHEAD_BYTES } from '../work.ts';
 import { deadlineAt } from './hash-expiry.ts';
 
-export const dumpCommands: readonly Command[] = since('serializedValues', [
+export const dumpCommands: readonly Command[] = [
   read('dump', 2, 'slow random', oneKey('RO access'), dump),
   write('restore', -4, 'slow @dangerous', 'enforced', oneKey('OW update'), restore),
-]);
+];
 
 /** The work of converting one row. Scores and stream ids pass through text. */
 const ROW_COST = { string: 30, list: 30, set: 30, hash: 40, zset: 100, stream: 300 } as const;
@@ -128,8 +127,6 @@ function chargedRowsOf(db: Database, payload: Payload, bytes: number): Rows {
   };
   return (visit) => {
     const add = (row: Row): void => {
-      if (payload.type === 'hash' && row.length > 2 && !supports(db.context.release, 'fieldExpiry'))
-        fail('Bad data format: expiry times of hash fields are not supported');
       if (earning-- > 0) work.earnData(1, 0);
       work.charge(ROW_COST[payload.type]);
       db.checkSize(limitedBytes(payload.type, row), rowBytes(row));

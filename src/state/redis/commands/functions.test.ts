@@ -71,7 +71,6 @@ test('os.clock is the same on each server, and WAIT in a script does not wait', 
   assert.equal(first, second);
   assert.ok(Number(first) > 0);
   assert.equal(new Redis().call('eval', `return redis.call('wait', 1, 0)`, 0), 0);
-  assertError(new Redis({}, 5).call('eval', source, 0), /nonexistent global variable 'os'/);
 });
 
 test('any first line of a library gets an answer', async () => {

@@ -6,7 +6,7 @@ import { map, OK, set, status, type Reply } from '../../../api/redis/reply.ts';
 import { bytesOf } from '../../../base/byte-strings.ts';
 import { limits } from '../../../common/limits.ts';
 import { fail, option, type Args } from '../arguments.ts';
-import { read, since, write, type Command } from '../command.ts';
+import { read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { mayChangeLibraries } from '../dry-run.ts';
 import { NO_KEYS } from '../key-spec.ts';
@@ -60,30 +60,29 @@ const callCommand = (name: string, table: Table, isReadOnly: boolean): Command =
     return runScript(db, table, scriptOf(library, name), mode, args, keyCount, isReadOnly);
   });
 
-export const functionCommands = (table: Table): readonly Command[] =>
-  since('functions', [
-    callCommand('fcall', table, false),
-    callCommand('fcall_ro', table, true),
-    changing('function|load', -3, 'enforced', load),
-    changing('function|restore', -3, 'enforced', restore),
-    changing('function|delete', 3, 'waived', remove),
-    changing('function|flush', -2, 'waived', flush),
-    read('function|list', -2, 'slow noscript random_order @scripting', NO_KEYS, list),
-    read('function|dump', 2, 'slow noscript @scripting', NO_KEYS, (db) => {
-      db.work.charge(db.catalog.bytes);
-      return encodeLibraries(db.catalog.libraries.map(({ code }) => code));
-    }),
-    read('function|stats', 2, 'slow noscript allow_busy random @scripting', NO_KEYS, ({ catalog }) => {
-      const counts = map([
-        'libraries_count',
-        catalog.libraries.length,
-        'functions_count',
-        catalog.functionCount,
-      ]);
-      return map(['running_script', null, 'engines', map(['LUA', counts])]);
-    }),
-    killCommand('function|kill'),
-  ]);
+export const functionCommands = (table: Table): readonly Command[] => [
+  callCommand('fcall', table, false),
+  callCommand('fcall_ro', table, true),
+  changing('function|load', -3, 'enforced', load),
+  changing('function|restore', -3, 'enforced', restore),
+  changing('function|delete', 3, 'waived', remove),
+  changing('function|flush', -2, 'waived', flush),
+  read('function|list', -2, 'slow noscript random_order @scripting', NO_KEYS, list),
+  read('function|dump', 2, 'slow noscript @scripting', NO_KEYS, (db) => {
+    db.work.charge(db.catalog.bytes);
+    return encodeLibraries(db.catalog.libraries.map(({ code }) => code));
+  }),
+  read('function|stats', 2, 'slow noscript allow_busy random @scripting', NO_KEYS, ({ catalog }) => {
+    const counts = map([
+      'libraries_count',
+      catalog.libraries.length,
+      'functions_count',
+      catalog.functionCount,
+    ]);
+    return map(['running_script', null, 'engines', map(['LUA', counts])]);
+  }),
+  killCommand('function|kill'),
+];
 
 const hasFlag = (flags: number, flag: string): boolean => (flags & (1 << FLAGS.indexOf(flag))) !== 0;
 

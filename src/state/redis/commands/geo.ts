@@ -3,7 +3,7 @@ import { formatFixed } from '../../../api/redis/numbers.ts';
 import { NULL_ARRAY, type Reply } from '../../../api/redis/reply.ts';
 import { option, syntaxError, type Args } from '../arguments.ts';
 import type { Source } from '../collection.ts';
-import { read, since, write, type Command } from '../command.ts';
+import { read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { keysAt, oneKey, twoKeys, type KeySpec } from '../key-spec.ts';
 import { geohashOf, pointOf, scoreOf, type Point } from '../geo/geohash.ts';
@@ -27,7 +27,7 @@ const GEO_COST = { cells: 300, distance: 30, printing: 100 } as const;
 /** The approximate size of a distance, score or position in a reply. */
 const DETAIL_BYTES = { withdist: 16, withhash: 16, withcoord: 64 } as const;
 
-export const geoCommands: readonly Command[] = since('geoCommands', [
+export const geoCommands: readonly Command[] = [
   write('geoadd', -5, 'slow', 'enforced', oneKey('RW update'), geoadd),
   read('geopos', -2, 'slow', oneKey('RO access'), (db, args) =>
     mapPoints(db, args, NULL_ARRAY, (point) => pointReply(db, point)),
@@ -40,7 +40,7 @@ export const geoCommands: readonly Command[] = since('geoCommands', [
   ),
   ...radiusCommands('georadius', -6, false),
   ...radiusCommands('georadiusbymember', -5, true),
-]);
+];
 
 function radiusCommands(name: string, arity: number, isByMember: boolean): Command[] {
   const run = (db: Database, args: Args, canStore: boolean): Reply => {
@@ -69,7 +69,7 @@ function radiusCommands(name: string, arity: number, isByMember: boolean): Comma
 
 function geosearch(db: Database, args: Args, key: string, destination: string | null): Reply {
   const sorted = sortedSetAt(db, key);
-  return answer(db, sorted, searchQuery(sorted, args, destination, db.hasNewerOptions), 'geosearchstore');
+  return answer(db, sorted, searchQuery(sorted, args, destination), 'geosearchstore');
 }
 
 function geoadd(db: Database, args: Args): Reply {

@@ -3,7 +3,7 @@ import type { Reply } from '../../../api/redis/reply.ts';
 import { supports } from '../../../common/releases.ts';
 import { timeBase, type TimeBase } from '../../format/records.ts';
 import { fail, int64, integer, option, syntaxError, type Args } from '../arguments.ts';
-import { read, since, write, type Command } from '../command.ts';
+import { read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { ExpiringHash } from '../expiring-hash.ts';
 import { oneKey, type KeySpec } from '../key-spec.ts';
@@ -37,7 +37,7 @@ const HGETEX_KEY: KeySpec = {
     option(first) !== 'fields' && supports(release, 'confinedWrites') ? 'RW access update' : 'RW access',
 };
 
-export const hashExpiryCommands: readonly Command[] = since('fieldExpiry', [
+export const hashExpiryCommands: readonly Command[] = [
   setter('hexpire', UNITS.ex),
   setter('hpexpire', UNITS.px),
   setter('hexpireat', UNITS.exat),
@@ -50,7 +50,7 @@ export const hashExpiryCommands: readonly Command[] = since('fieldExpiry', [
   write('hgetex', -5, 'fast lookup', 'waived', HGETEX_KEY, hgetex),
   write('hsetex', -6, 'fast', 'enforced', oneKey('RW insert'), hsetex),
   write('hgetdel', -5, 'fast', 'waived', oneKey('RW access delete'), hgetdel),
-]);
+];
 
 /** The replies for one field. */
 const RESULT = { missing: -2, permanent: -1, refused: 0, changed: 1, deleted: 2 } as const;

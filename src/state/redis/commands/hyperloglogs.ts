@@ -1,19 +1,19 @@
 /** Commands for HyperLogLogs: strings that estimate the number of distinct elements that were added to them. */
 import { OK, type Reply } from '../../../api/redis/reply.ts';
 import type { Args } from '../arguments.ts';
-import { read, since, write, type Command } from '../command.ts';
+import { read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { allKeys, oneKey } from '../key-spec.ts';
 import { estimate, registerOf, REGISTERS } from '../hyperloglog/registers.ts';
 import { COST_OF_REGISTERS, Sketch } from '../hyperloglog/sketch.ts';
 import { COST, costOfBytes } from '../work.ts';
 
-export const hyperLogLogCommands: readonly Command[] = since('hyperLogLogs', [
+export const hyperLogLogCommands: readonly Command[] = [
   write('pfadd', -2, 'fast', 'enforced', oneKey('RW insert'), pfadd),
   // The count of a single key is cached in its value.
   { ...read('pfcount', -2, 'slow', allKeys('RW access'), pfcount), mayWrite: (args) => args.length === 2 },
   write('pfmerge', -2, 'slow', 'enforced', allKeys('RW access insert', 'RO access'), pfmerge),
-]);
+];
 
 function pfadd(db: Database, [, key, ...elements]: Args): Reply {
   const sketch = new Sketch(db, key);

@@ -11,16 +11,16 @@ import {
 } from '../../../api/redis/numbers.ts';
 import type { Reply } from '../../../api/redis/reply.ts';
 import { fail, int64, option, syntaxError, type Args } from '../arguments.ts';
-import { since, write, type Command } from '../command.ts';
+import { write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { oneKey } from '../key-spec.ts';
 import { COST } from '../work.ts';
 import { expireAt, persist } from './keys.ts';
 import { expiring, EXPIRY_OPTIONS, longDouble, update } from './strings.ts';
 
-export const increxCommands: readonly Command[] = since('newerCommands', [
+export const increxCommands: readonly Command[] = [
   write('increx', -2, 'fast', 'enforced', oneKey('RW access update'), increx),
-]);
+];
 
 const exactly = (significand: bigint): FiniteLongDouble => ({ significand, exponent: 0 });
 

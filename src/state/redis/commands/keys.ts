@@ -1,6 +1,6 @@
 /** Commands for keys of any type, for whole databases, and the few without keys that blocks and scripts may call. */
 import { withFlush } from '../../../api/redis/flushes.ts';
-import { supports } from '../../../common/releases.ts';
+import { limits } from '../../../common/limits.ts';
 import {
   arityError,
   choice,
@@ -17,7 +17,6 @@ import { keyAtPosition } from '../cursors/format.ts';
 import { RequestCursors } from '../cursors/request.ts';
 import type { Database } from '../database.ts';
 import { allKeys, listedKeys, NO_KEYS, oneKey, subcommandKey, twoKeys } from '../key-spec.ts';
-import { keyBytesCeilingAt } from '../../format/key-sizes.ts';
 import { flushAll } from '../flush-all.ts';
 import { literalPrefix } from '../../../base/glob.ts';
 import { MEMORY } from '../request-memory.ts';
@@ -109,13 +108,13 @@ function transfer(db: Database, from: string, index: number, to: string, isCopy:
   const value = db.value(from) ?? '';
   const expiry = db.expiry(from);
   const isAbsolute = db.hasAbsoluteExpiry(from);
-  const attachments = supports(db.context.release, 'transferredAttachments') ? db.attachments(from) : null;
+  const attachments = db.attachments(from);
   if (!isCopy) db.delete(from, null);
   db.within(index, () => {
     db.delete(to, null);
     db.set(to, isCopy && typeof value !== 'string' ? value.copy() : value);
     db.setExpiry(to, expiry, isAbsolute);
-    if (attachments !== null) db.attach(to, attachments);
+    db.attach(to, attachments);
   });
 }
 
@@ -253,7 +252,7 @@ function matchingKeys(db: Database, pattern: string): string[] {
  * Redis port get short cursors instead (`cursors/format.ts`).
  */
 const POSITION = /^1(?:[01]\d\d|2[0-4]\d|25[0-5])*$/;
-const positionCharsMax = (release: number): number => Math.max(8_192, 3 * keyBytesCeilingAt(release));
+const POSITION_CHARS_MAX = 3 * limits.keyBytesCeiling;
 
 function scannedPrefix(args: readonly string[]): string {
   const at = args.findLastIndex((arg, at) => at >= 2 && at % 2 === 0 && option(arg) === 'match');
@@ -261,10 +260,9 @@ function scannedPrefix(args: readonly string[]): string {
 }
 
 function scan(db: Database, args: Args): Reply {
-  const { release } = db.context;
-  const cursors = supports(release, 'scriptCursors') ? (db.cursors ??= new RequestCursors(db.context)) : null;
-  const position = cursors?.positionOf(args[1]) ?? args[1];
-  if (position !== '0' && (position.length > positionCharsMax(release) || !POSITION.test(position)))
+  const cursors = (db.cursors ??= new RequestCursors(db.context));
+  const position = cursors.positionOf(args[1]);
+  if (position !== '0' && (position.length > POSITION_CHARS_MAX || !POSITION.test(position)))
     fail('invalid cursor');
   const { pattern, count, type } = scanOptions(args, 2, 'type');
   const from = keyAtPosition(position);
@@ -280,7 +278,7 @@ function scan(db: Database, args: Args): Reply {
     return left >= 0;
   };
   db.scan(literalPrefix(pattern), from, visit, resumeAt);
-  return [cursors !== null && db.isInScript ? cursors.issue(args[1], next, db.index) : next, keys];
+  return [db.isInScript ? cursors.issue(args[1], next, db.index) : next, keys];
 }
 
 /** Flushes the selected database, or with null, all of them. */
@@ -289,8 +287,8 @@ function flush(db: Database, args: Args, database: number | null): Reply {
   if (args.length === 2) choice(args[1], 'sync', 'async');
   if (database !== null) db.requireAll('write');
   const keys = database === null ? flushAll(db) : db.flush();
-  const { state, release, stampMs, epochMs, user } = db.context;
-  if (keys > 0 && supports(release, 'flushRecords'))
+  const { state, stampMs, epochMs, user } = db.context;
+  if (keys > 0)
     db.afterCommit.push((versionBefore) => {
       const record = { versionBefore, timeMs: Math.floor(stampMs + epochMs), database, keys, user };
       state.flushes.value = withFlush(state.flushes.value ?? [], record);

@@ -1,5 +1,4 @@
 /** Commands for lists: trees whose keys are empty. */
-import { removeEach } from '../legacy/collections.ts';
 import { arityError, atLeast, choice, count, fail, indexRange, integer, option } from '../arguments.ts';
 import { signedCount, timeoutMs, type Args } from '../arguments.ts';
 import { blocking, read, write, type Command } from '../command.ts';
@@ -196,9 +195,7 @@ function linsert(db: Database, [, key, where, pivot, value]: Args): Reply {
 function lrem(db: Database, [, key, amount, value]: Args): Reply {
   const wanted = integer(amount);
   const list = listAt(db, key);
-  const removed = list.hasSizes
-    ? removeOccurrences(list, value, wanted)
-    : removeEach(list, find(list, value, wanted < 0, Math.abs(wanted) || Infinity), wanted < 0);
+  const removed = removeOccurrences(list, value, wanted);
   if (removed > 0) db.changed(key, 'lrem');
   return removed;
 }

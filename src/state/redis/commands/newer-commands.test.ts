@@ -1,13 +1,7 @@
 /** What Valkey 9 and Redis 8 add to the data types. The differential tester compares it with them on random input. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  assertError,
-  assertPagedReplies,
-  assertReplies,
-  Redis,
-  wordsOf,
-} from '#test/support/state/redis/redis.js';
+import { assertPagedReplies, assertReplies, Redis, wordsOf } from '#test/support/state/redis/redis.js';
 
 const DIGEST_OF_1 = '65cd25028f98f158';
 
@@ -86,21 +80,4 @@ test('CLAIM delivers the entries that have been idle the longest, and then new o
   ]);
   const waiting = redis.send({ commands: [wordsOf('xreadgroup group g c block 0 claim 1000 streams s >')] });
   assert.equal(waiting.blocked?.retryMs, 950);
-});
-
-test('at cluster version 5, the new options are refused as they were', () => {
-  const redis = new Redis({}, 5);
-  redis.block(['set a 1', 'xgroup create s g 0 mkstream']);
-  for (const line of [
-    ...[
-      'set a 1 ifeq 1',
-      'bitop one a a',
-      'bitcount a 0',
-      'zunion 1 z aggregate count',
-      'xtrim s maxlen 0 acked',
-    ],
-    ...['xreadgroup group g c claim 0 streams s >', 'geosearch z bypolygon 3 0 0 3 0 0 3'],
-  ])
-    assertError(redis.call(...wordsOf(line)), /^ERR syntax error$/);
-  assert.equal(redis.call('bitcount', 'missing', 'x'), 0);
 });

@@ -1,10 +1,9 @@
 /** OBJECT. ENCODING names the encoding that Redis 7.2, with its default settings, chooses for a new key with the same contents. */
-import { supports } from '../../../common/releases.ts';
 import { parseInteger } from '../../../api/redis/numbers.ts';
 import type { Reply } from '../../../api/redis/reply.ts';
 import { fail } from '../arguments.ts';
 import type { Collection } from '../collection.ts';
-import { read, since, type Command } from '../command.ts';
+import { read, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import type { KeyType } from '../slot.ts';
 import { subcommandKey } from '../key-spec.ts';
@@ -24,21 +23,16 @@ const subcommand = (name: string, describe: (db: Database, key: string, type: Ke
     return type === null ? null : describe(db, key, type);
   });
 
-/** Sessions record their replies, so earlier cluster versions keep the reason that they gave. */
-const untracked =
-  (what: string, earlierReason: string) =>
-  ({ context }: Database): never =>
-    fail(
-      `${supports(context.release, 'eviction') ? 'kvraft does not replicate reads' : earlierReason}, ${what} not tracked.`,
-    );
+const untracked = (what: string) => (): never =>
+  fail(`kvraft does not replicate reads, ${what} not tracked.`);
 
-export const objectCommands: readonly Command[] = since('objectCommands', [
+export const objectCommands: readonly Command[] = [
   subcommand('encoding', encodingOf),
   subcommand('refcount', () => 1),
   // Reads are not replicated, and programs delete keys by these numbers. Redis also refuses whichever of the two it does not track.
-  subcommand('idletime', untracked('idle time', 'kvraft does not evict keys')),
-  subcommand('freq', untracked('access frequency', 'An LFU maxmemory policy is not selected')),
-]);
+  subcommand('idletime', untracked('idle time')),
+  subcommand('freq', untracked('access frequency')),
+];
 
 const isInteger = (text: string): boolean => parseInteger(text) !== null;
 const isShort = (text: string): boolean => text.length <= LISTPACK_ELEMENT_BYTES_MAX;

@@ -1,6 +1,5 @@
 /** The publisher's side of publish/subscribe, and the requests with which a server updates `PubSub`. */
-import { supports } from '../../../common/releases.ts';
-import { channelBytesMaxAt } from '../../format/key-sizes.ts';
+import { limits } from '../../../common/limits.ts';
 import { fail, type Args } from '../arguments.ts';
 import { logged, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
@@ -31,8 +30,8 @@ export function requireChannel(db: Database, right: 'read' | 'write', channel: s
 }
 
 function publish(db: Database, kind: Message['kind'], [, channel, payload]: Args): Reply {
-  const { state, stampMs, release } = db.context;
-  const bytesMax = channelBytesMaxAt(release);
+  const { state, stampMs } = db.context;
+  const bytesMax = limits.redisChannelBytesMax;
   if (channel.length > bytesMax) fail(`a channel name exceeds the limit of ${bytesMax} bytes`);
   requireChannel(db, 'write', channel);
   db.work.charge(COST.key + 4 * costOfBytes(payload.length));
@@ -47,13 +46,9 @@ function publish(db: Database, kind: Message['kind'], [, channel, payload]: Args
  * The patterns of other clients must not make a publisher fail. Once the request has used up its allowance for them, it counts none,
  * because a partial count would depend on their order in memory. The message is delivered all the same.
  */
-function patternSubscribers(
-  { context: { state, stampMs, release }, work }: Database,
-  channel: string,
-): number {
+function patternSubscribers({ context: { state, stampMs }, work }: Database, channel: string): number {
   const count = (charge: (steps: number) => void): number =>
     state.pubsub.patternSubscribers(channel, stampMs, charge);
-  if (!supports(release, 'freePatternMatching')) return count((steps) => work.charge(steps));
   return work.canMatch ? (whileAllowed((steps) => work.chargeMatching(steps), count) ?? 0) : 0;
 }
 
@@ -73,19 +68,13 @@ export const eventsCommand = (events: string): string[] => [EVENTS, events];
 
 export const isEventsCommand = ([name]: readonly string[]): boolean => name === EVENTS;
 
-/** Requires the feature `sharedCursors`. */
 export const cursorsCommand = (fields: readonly string[]): string[] => [CURSORS, ...fields];
 
 export const isServerCommand = (args: readonly string[] | undefined): args is readonly string[] =>
   args?.[0] === COUNTS || args?.[0] === EVENTS || args?.[0] === CURSORS;
 
 /** Returns false if the request has changed nothing. */
-export function runServerCommand(
-  pubsub: PubSub,
-  args: readonly string[],
-  stampMs: number,
-  release: number,
-): boolean {
+export function runServerCommand(pubsub: PubSub, args: readonly string[], stampMs: number): boolean {
   const [name, first = '', mode] = args;
   if (name === CURSORS) {
     pubsub.onCursors(args.slice(1));
@@ -99,12 +88,10 @@ export function runServerCommand(
   for (let at = 3; at + 1 < args.length; at += 2) counts.push([args[at] as string, Number(args[at + 1])]);
   const isValid = ([topic, count]: [string, number]): boolean =>
     topic !== '' &&
-    topic.length <= 1 + channelBytesMaxAt(release) &&
+    topic.length <= 1 + limits.redisChannelBytesMax &&
     Number.isSafeInteger(count) &&
     count >= 0;
   return (
-    /^\d{1,5}$/.test(first) &&
-    counts.every(isValid) &&
-    pubsub.update(first, mode === 'all', counts, stampMs, release)
+    /^\d{1,5}$/.test(first) && counts.every(isValid) && pubsub.update(first, mode === 'all', counts, stampMs)
   );
 }

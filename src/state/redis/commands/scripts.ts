@@ -1,9 +1,8 @@
 /** EVAL, its variants and SCRIPT. Every server runs a script when it applies the log, unless it is read-only; see `lua/engine.ts`. */
 import { DEFAULT_DATABASES } from '../../../api/redis/request.ts';
-import { supports } from '../../../common/releases.ts';
 import { type Args, fail, integer, option } from '../arguments.ts';
 import { limits } from '../../../common/limits.ts';
-import { keysOf, logged, read, rightOf, runCommand, since, type Command } from '../command.ts';
+import { logged, read, runCommand, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { countedKeys, NO_KEYS } from '../key-spec.ts';
 import { denialOf } from '../dry-run.ts';
@@ -18,7 +17,7 @@ import { COST, costOfBytes, UNITS_PER_MS } from '../work.ts';
 
 /** The lookups of the command table, which cannot be imported because it contains these commands. */
 export interface Table {
-  readonly find: (release: number, args: readonly string[]) => Command | RedisError | null;
+  readonly find: (args: readonly string[]) => Command | RedisError | null;
   readonly rowOf: (args: readonly string[]) => Command | undefined;
 }
 
@@ -36,7 +35,7 @@ const NOT_IN_SCRIPTS = new Set([
 
 /** The other commands of the port, as `name|first argument`. */
 const OF_THE_PORT =
-  /^(command|info|lastsave|latency|module|pubsub|readonly|readwrite|slowlog|wait|waitaof)\||^(memory|object|xgroup|xinfo)\|help$/;
+  /^(bgrewriteaof|command|info|lastsave|latency|module|pubsub|readonly|readwrite|replconf|slowlog|sync|wait|waitaof)\||^(memory|object|xgroup|xinfo)\|help$|^memory\|purge$/;
 
 /** The name of a server's own request. `findCommand` refuses a name with `|`, so no client or script can send it. */
 const KEEP = 'script|keep';
@@ -46,7 +45,7 @@ export type KeepCommand = readonly string[];
 
 export const isKeepCommand = (args: readonly string[]): boolean => args[0] === KEEP;
 
-/** Without the text, it marks the script as used. Requires `localScripts`. */
+/** Without the text, it marks the script as used. */
 export function keepScript(db: Database, [, sha = '', text]: readonly string[]): Reply {
   const script = store.findScript(db, sha);
   if (script !== null) store.markUsed(db, sha, script);
@@ -71,7 +70,7 @@ export function isReadOnlyScript(
 }
 
 /** Splits a script into its mode and its Lua source. The source keeps its line numbers. */
-function parseShebang(db: Database, text: string): { mode: string; source: string } {
+function parseShebang(text: string): { mode: string; source: string } {
   if (!text.startsWith('#!')) return { mode: MODE.plain, source: text };
   const end = text.indexOf('\n');
   if (end < 0) fail('Invalid script shebang');
@@ -83,8 +82,7 @@ function parseShebang(db: Database, text: string): { mode: string; source: strin
     for (const flag of part === 'flags=' ? [] : part.slice('flags='.length).split(',')) {
       if (!FLAGS.includes(flag)) fail(`Unexpected flag in script shebang: ${flag}`);
       if (flag === 'no-writes') mode = MODE.noWrites;
-      else if (flag === 'allow-oom' && mode === MODE.writes && supports(db.context.release, 'quotaWaivers'))
-        mode = MODE.allowOom;
+      else if (flag === 'allow-oom' && mode === MODE.writes) mode = MODE.allowOom;
     }
   }
   return { mode, source: text.slice(end) };
@@ -104,8 +102,8 @@ function shaOf(db: Database, text: string): string {
 /** The share of a request's memory limit that compiled scripts can keep between requests. */
 const RETAINED_SHARE = 1 / 4;
 
-function engineOf({ work: { pulse, settings }, context }: Database): LuaEngine {
-  const engine = luaEngine(pulse, settings.redisScriptBytesMax, supports(context.release, 'functions'));
+function engineOf({ work: { pulse, settings } }: Database): LuaEngine {
+  const engine = luaEngine(pulse, settings.redisScriptBytesMax);
   engine.retainedBytesMax = RETAINED_SHARE * settings.redisRequestMemoryBytesMax;
   return engine;
 }
@@ -121,12 +119,11 @@ export const compile = (db: Database, script: Script): ReturnType<LuaEngine['che
 /** Compiles a script that is not stored yet, and stores it. */
 function add(db: Database, sha: string, text: string, pool: store.Pool): StoredScript {
   db.work.charge(COST.hash + text.length);
-  const { mode, source } = parseShebang(db, text);
+  const { mode, source } = parseShebang(text);
   const script = { mode, pool, isUsed: false, digest: store.digestOf(source) };
   compile(db, { sha, digest: script.digest, source: () => source });
   store.addScript(db, sha, source, script);
-  if (mode !== MODE.plain && supports(db.context.release, 'newerScripting'))
-    store.setShebang(db, sha, text.slice(0, -source.length));
+  if (mode !== MODE.plain) store.setShebang(db, sha, text.slice(0, -source.length));
   return script;
 }
 
@@ -138,19 +135,16 @@ function refuse(args: readonly string[], found: ReturnType<Table['find']>): neve
 }
 
 /** See `ScriptHost.isAllowed`. */
-function isAllowed(db: Database, row: Command | undefined, args: readonly string[]): boolean | null {
+function isAllowed(db: Database, command: Command | undefined, args: readonly string[]): boolean | null {
   const { permissions, release } = db.context;
-  const command = row !== undefined && supports(release, row.feature) ? row : undefined;
   const name = option(args[0]);
   if (db.databases > DEFAULT_DATABASES && command?.flags.has('all_databases') === true)
     db.work.charge(COST.element * db.databases);
-  const full = `${name}|${option(args[1])}`;
   const isKnown =
     command !== undefined ||
     NOT_IN_SCRIPTS.has(name) ||
-    OF_THE_PORT.test(full) ||
-    (name === 'bgsave' && supports(release, 'serverCommandsInScripts')) ||
-    (/^(sync|replconf|bgrewriteaof)\||^memory\|purge$/.test(full) && supports(release, 'exactAclChecks'));
+    name === 'bgsave' ||
+    OF_THE_PORT.test(`${name}|${option(args[1])}`);
   return isKnown ? permissions === null || denialOf(permissions, db, command, args, release) === null : null;
 }
 
@@ -160,9 +154,8 @@ function hostOf(db: Database, { find, rowOf }: Table): ScriptHost {
   return {
     call(given, resp) {
       try {
-        const { release } = db.context;
         const args = original(given) ?? refuse([], null);
-        const command = find(release, args) ?? findServerCommand(release, args);
+        const command = find(args) ?? findServerCommand(args);
         if (command === null || command instanceof RedisError || command.isScripting) refuse(args, command);
         if (db.isInReadOnlyScript && command.access !== 'read')
           fail('Write commands are not allowed from read-only scripts.');
@@ -178,15 +171,7 @@ function hostOf(db: Database, { find, rowOf }: Table): ScriptHost {
     isAllowed(given) {
       db.work.charge(COST.error);
       const args = original(given);
-      if (args === null) return null;
-      if (supports(db.context.release, 'completeAclChecks')) return isAllowed(db, rowOf(args), args);
-      const command = find(db.context.release, args);
-      if (command === null) return NOT_IN_SCRIPTS.has(option(args[0])) ? true : null;
-      if (command instanceof RedisError) return null;
-      const { permissions } = db.context;
-      return keysOf(command, args).every(
-        (key, at) => permissions?.may(rightOf(command, at), db.prefix + key) ?? true,
-      );
+      return args === null ? null : isAllowed(db, rowOf(args), args);
     },
     charge: (work) => db.work.charge(work),
     setMemory: (bytes) => db.work.memory.setScript(bytes),
@@ -234,7 +219,7 @@ export function runScript(
 ): Reply {
   if (isReadOnly && (mode === MODE.writes || mode === MODE.allowOom))
     fail('Can not execute a script with write flag using *_ro command.');
-  if (mode === MODE.writes && supports(db.context.release, 'newerScripting')) db.requireMemory();
+  if (mode === MODE.writes) db.requireMemory();
 
   const { index, resp, blocked } = db;
   db.isInScript = true;
@@ -328,8 +313,6 @@ export const scriptCommands = (table: Table): readonly Command[] => [
     args.slice(2).map((sha) => Number(store.findScript(db, sha.toLowerCase()) !== null)),
   ),
   killCommand('script|kill'),
-  read('script|help', 2, 'slow loading @scripting', NO_KEYS, (db) =>
-    (supports(db.context.release, 'newerScripting') ? HELP : HELP.toSpliced(-4, 2)).map(status),
-  ),
-  ...since('newerScripting', [read('script|show', 3, 'slow noscript stale @scripting', NO_KEYS, show)]),
+  read('script|help', 2, 'slow loading @scripting', NO_KEYS, () => HELP.map(status)),
+  read('script|show', 3, 'slow noscript stale @scripting', NO_KEYS, show),
 ];

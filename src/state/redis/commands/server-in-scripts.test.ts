@@ -43,11 +43,6 @@ test('INFO in a script has the fields that are true of the cluster', () => {
   );
 });
 
-test('scripts in the log of cluster version 4 can call neither', () => {
-  for (const line of ['info', 'pubsub numpat'])
-    assertError(inScript(new Redis({}, 4), line), /Unknown Redis command/);
-});
-
 test('INFO in a script reports the eviction policy of the selected database', () => {
   const redis = new Redis();
   const change = { action: 'set-quota', prefix: 'redis/1/', keys: 10, evict: 'allkeys-lru' } as const;

@@ -1,5 +1,4 @@
 /** The server commands that scripts can call. They answer from the replicated state, because every replica runs a script. */
-import { supports } from '../../../common/releases.ts';
 import type { RedisError, Reply } from '../../../api/redis/reply.ts';
 import { REDIS_PREFIX } from '../../../api/redis/request.ts';
 import { arityError, fail, integer, option, type Args } from '../arguments.ts';
@@ -100,14 +99,10 @@ const byName = new Map<string, Command>(
   }),
 );
 
-/** Like `findCommandAt`, for these commands. */
-export function findServerCommand(release: number, args: readonly string[]): Command | RedisError | null {
+/** Like `findCommand`, for these commands. */
+export function findServerCommand(args: readonly string[]): Command | RedisError | null {
   const name = option(args[0]);
   const row = name.includes('|') ? undefined : (byName.get(name) ?? byName.get(`${name}|${option(args[1])}`));
-  if (
-    row === undefined ||
-    !supports(release, name.startsWith('wait') ? 'newerScripting' : 'serverCommandsInScripts')
-  )
-    return null;
+  if (row === undefined) return null;
   return hasArity(row, args) ? row : arityError(row.name);
 }

@@ -1,7 +1,6 @@
 /** SORT, which orders a list, set or sorted set by its elements or by other keys. */
-import { sortInMemory } from '../legacy/collections.ts';
+import { limits } from '../../../common/limits.ts';
 import { supports } from '../../../common/releases.ts';
-import { keyBytesCeilingAt } from '../../format/key-sizes.ts';
 import { fail, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { appendAll } from '../collection.ts';
 import { read, write, type Command } from '../command.ts';
@@ -9,14 +8,32 @@ import type { Database } from '../database.ts';
 import { keysAt, oneKey, type KeySearch, type KeySpec } from '../key-spec.ts';
 import { parseDouble } from '../../../api/redis/numbers.ts';
 import type { Reply } from '../../../api/redis/reply.ts';
-import { Sorter } from '../sorter.ts';
+import { Sorter, type Item } from '../sorter.ts';
 import { COST, costOfBytes } from '../work.ts';
 import { hashAt } from './hashes.ts';
 import { listAt } from './lists.ts';
 import { membersOf, setAt } from './sets.ts';
-import type { Elements, SortPlan } from './sort-plan.ts';
 import { sortedSetAt } from './sorted-sets.ts';
 import { collected, stringOrNull } from './strings.ts';
+
+/** The elements of a list, set or sorted set. */
+interface Elements {
+  readonly size: number;
+  /** Visits those from index `from` up to `to`. A large set has no order to reverse. */
+  readonly scan: (from: number, to: number, isReverse: boolean, visit: (element: string) => void) => void;
+}
+
+/** What a SORT command has to do. */
+interface SortPlan extends Elements {
+  /** Returns what an element is sorted by. Null if the elements keep their order. */
+  readonly weigh: ((element: string) => Omit<Item, 'value'>) | null;
+  readonly isDescending: boolean;
+  /** The positions in the sorted elements that the result covers. `to` can be infinite. */
+  readonly from: number;
+  readonly to: number;
+  readonly get: readonly string[];
+  readonly store: string | null;
+}
 
 /** The keys that the patterns of BY and GET name. */
 const LOOKED_UP: KeySearch = { use: 'RO access', by: 'unknown' };
@@ -73,7 +90,7 @@ function optionsOf(db: Database, args: Args, mayStore: boolean) {
 
 /** Replaces the first `*` of a pattern with the element, and reads that string or, after `->`, that field of a hash. */
 function lookUp(db: Database, pattern: string, element: string): string | null {
-  const keyBytesMax = keyBytesCeilingAt(db.context.release);
+  const keyBytesMax = limits.keyBytesCeiling;
   db.work.charge(costOfBytes(pattern.length + Math.min(element.length, keyBytesMax)));
   const star = pattern.indexOf('*');
   if (star < 0) return pattern === '#' ? element : null;
@@ -136,7 +153,6 @@ function planOf(db: Database, args: Args, mayStore: boolean): SortPlan {
     from,
     to: limit < 0 ? Infinity : from + limit,
     get,
-    lookUp: (pattern, element) => lookUp(db, pattern, element),
     store,
   };
 }
@@ -162,7 +178,6 @@ function visitSorted(db: Database, plan: SortPlan, visit: (element: string) => v
 
 function sort(db: Database, args: Args, mayStore: boolean): Reply {
   const plan = planOf(db, args, mayStore);
-  if (!db.context.state.pages.hasSizes) return sortInMemory(db, plan);
   const { get, store } = plan;
   const visitValues = (visit: (value: string | null) => void): void =>
     visitSorted(db, plan, (element) => {

@@ -92,7 +92,7 @@ function queryOf(db: Database, args: Args, countAt: number, options: readonly st
     if (name === 'withscores') query.withScores = true;
     else if (name === 'limit') query.limit = atLeast(0, args[at++], "LIMIT can't be negative");
     else if (name === 'aggregate') {
-      const counts = db.hasNewerOptions && option(args[at]) === 'count';
+      const counts = option(args[at]) === 'count';
       query.aggregate = counts ? sum : (AGGREGATES[choice(args[at], 'sum', 'min', 'max')] ?? sum);
       for (const input of inputs) input.hasScores = !counts;
       at++;

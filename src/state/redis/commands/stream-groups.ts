@@ -2,7 +2,7 @@
 import { CAPPED_ENTRIES_READ } from '../../../api/redis/import.ts';
 import { supports } from '../../../common/releases.ts';
 import { atLeast, choice, fail, integer, option, type Args } from '../arguments.ts';
-import { blocking, since, write, type Command } from '../command.ts';
+import { blocking, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { oneKey, subcommandKey } from '../key-spec.ts';
 import { OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
@@ -30,7 +30,7 @@ export const streamGroupCommands: readonly Command[] = [
   write('xack', -4, 'fast', 'waived', oneKey('RW update'), xack),
   write('xclaim', -6, 'fast random', 'waived', oneKey('RW update'), xclaim),
   write('xautoclaim', -6, 'fast random', 'waived', oneKey('RW delete'), xautoclaim),
-  ...since('newerCommands', [write('xackdel', -6, 'fast', 'waived', oneKey('RW update delete'), xackdel)]),
+  write('xackdel', -6, 'fast', 'waived', oneKey('RW update delete'), xackdel),
 ];
 
 export function groupAt(db: Database, key: string, name: string, context = ''): [Stream, Group] {
@@ -180,7 +180,7 @@ function groupNameOf(args: readonly string[]): string {
 }
 
 function xreadgroup(db: Database, args: Args): Reply {
-  const options = readOptionsOf(db, args, true);
+  const options = readOptionsOf(args, true);
   const { keys, ids, blockMs, count, claimMs } = options;
   const [groupName, consumerName] = options.group ?? fail('Missing GROUP option for XREADGROUP');
   const starts = keys.map((key, at) => {

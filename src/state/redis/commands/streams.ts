@@ -1,7 +1,7 @@
 /** Commands that add, read and remove the entries of streams. */
 import { limits } from '../../../common/limits.ts';
 import { arityError, atLeast, choice, fail, integer, option, syntaxError, type Args } from '../arguments.ts';
-import { blocking, read, since, write, type Command } from '../command.ts';
+import { blocking, read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { noKeys, oneKey, type KeySpec } from '../key-spec.ts';
 import { map, NULL_ARRAY, OK, type Reply } from '../../../api/redis/reply.ts';
@@ -36,7 +36,7 @@ export const streamCommands: readonly Command[] = [
   read('xrange', -4, 'slow', oneKey('RO access'), (db, args) => xrange(db, args, false)),
   read('xrevrange', -4, 'slow', oneKey('RO access'), (db, args) => xrange(db, args, true)),
   blocking('stream', read('xread', -4, 'slow', streamKeys(1), xread)),
-  ...since('newerCommands', [write('xdelex', -5, 'fast', 'waived', oneKey('RW delete'), xdelex)]),
+  write('xdelex', -5, 'fast', 'waived', oneKey('RW delete'), xdelex),
 ];
 
 export function streamAt(db: Database, key: string): Stream {
@@ -71,7 +71,7 @@ interface Trimming {
   end: number;
 }
 
-function trimmingOf(db: Database, args: Args, isAdd: boolean): Trimming {
+function trimmingOf(args: Args, isAdd: boolean): Trimming {
   const options: Trimming = {
     policy: null,
     lengthMax: null,
@@ -94,7 +94,7 @@ function trimmingOf(db: Database, args: Args, isAdd: boolean): Trimming {
       else options.lengthMax = nonNegative(args[++at], 'The MAXLEN argument must be >= 0.');
     } else if (name === 'limit' && left > 0)
       options.limit = nonNegative(args[++at], 'The LIMIT argument must be >= 0.');
-    else if (isPolicy(name) && options.policy === null && db.hasNewerOptions) options.policy = name;
+    else if (isPolicy(name) && options.policy === null) options.policy = name;
     else if (!isAdd) syntaxError();
     else if (name === 'nomkstream') options.creates = false;
     else break;
@@ -157,7 +157,7 @@ function trim(
 const givenId = (text: string): StreamId => strictId(text.endsWith('-*') ? `${text.slice(0, -1)}0` : text);
 
 function xadd(db: Database, args: Args): Reply {
-  const options = trimmingOf(db, args, true);
+  const options = trimmingOf(args, true);
   const text = args[options.end] ?? '*';
   const fields = args.slice(options.end + 1);
   if (fields.length < 2 || fields.length % 2 === 1) throw arityError('xadd');
@@ -180,7 +180,7 @@ function xadd(db: Database, args: Args): Reply {
 }
 
 function xtrim(db: Database, args: Args): Reply {
-  const options = trimmingOf(db, args, false);
+  const options = trimmingOf(args, false);
   return trim(db, args[1], streamAt(db, args[1]), options);
 }
 
@@ -298,7 +298,7 @@ export interface ReadOptions {
 }
 
 /** The arguments of XREAD or XREADGROUP. */
-export function readOptionsOf(db: Database, args: Args, hasGroup: boolean): ReadOptions {
+export function readOptionsOf(args: Args, hasGroup: boolean): ReadOptions {
   const options: ReadOptions = {
     blockMs: null,
     count: Infinity,
@@ -311,7 +311,7 @@ export function readOptionsOf(db: Database, args: Args, hasGroup: boolean): Read
   for (let at = 1; options.keys.length === 0; at++) {
     const name = option(args[at]);
     const left = args.length - 1 - at;
-    const isClaim = name === 'claim' && left > 0 && db.hasNewerOptions;
+    const isClaim = name === 'claim' && left > 0;
     if (name === 'block' && left > 0) {
       options.blockMs = integer(args[++at], 'timeout is not an integer or out of range');
       if (options.blockMs < 0) fail('timeout is negative');
@@ -346,7 +346,7 @@ export function readReply(
 }
 
 function xread(db: Database, args: Args): Reply {
-  const { blockMs, count, keys, ids } = readOptionsOf(db, args, false);
+  const { blockMs, count, keys, ids } = readOptionsOf(args, false);
   const sources = keys.map((key, at) => {
     const stream = streamAt(db, key);
     if (ids[at] === '>')

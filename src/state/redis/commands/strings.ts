@@ -10,7 +10,7 @@ import {
   syntaxError,
   type Args,
 } from '../arguments.ts';
-import { read, since, write, type Command } from '../command.ts';
+import { read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { allKeys, countedKeys, noKeys, oneKey, twoKeys, type KeySpec } from '../key-spec.ts';
 import {
@@ -41,12 +41,7 @@ const DELEX_KEY: KeySpec = {
 export const stringCommands: readonly Command[] = [
   read('get', 2, 'fast whole_values', oneKey('RO access'), (db, [, key]) => db.string(key) ?? null),
   write('set', -3, 'slow', 'enforced', SET_KEY, (db, args) =>
-    set(
-      db,
-      args[1],
-      args[2],
-      args.length === 3 ? PLAIN : optionsOf(db, args, 3, db.hasNewerOptions ? SET_WORDS : REDIS_7_SET_WORDS),
-    ),
+    set(db, args[1], args[2], args.length === 3 ? PLAIN : optionsOf(db, args, 3, SET_WORDS)),
   ),
   write('setnx', 3, 'fast', 'enforced', oneKey('OW insert'), (db, [, key, value]) =>
     Number(set(db, key, value, { ...PLAIN, when: 'nx' }) !== null),
@@ -82,17 +77,15 @@ export const stringCommands: readonly Command[] = [
   ),
   write('incrbyfloat', 3, 'fast', 'enforced', oneKey('RW access update'), incrementFloat),
   read('lcs', -3, 'slow', twoKeys('RO access'), lcs),
-  ...since('newerCommands', [
-    write('msetex', -4, 'slow', 'enforced', countedKeys(1, 'OW update', noKeys('OW update'), 2), msetex),
-    write('delifeq', 3, 'fast', 'waived', oneKey('RM delete'), (db, [, key, value]) =>
-      Number(db.string(key) === value && db.delete(key, 'del')),
-    ),
-    write('delex', -2, 'fast', 'waived', DELEX_KEY, delex),
-    read('digest', 2, 'fast whole_values', oneKey('RO access'), (db, [, key]) => {
-      const value = db.string(key);
-      return value === undefined ? null : digestOf(db, value);
-    }),
-  ]),
+  write('msetex', -4, 'slow', 'enforced', countedKeys(1, 'OW update', noKeys('OW update'), 2), msetex),
+  write('delifeq', 3, 'fast', 'waived', oneKey('RM delete'), (db, [, key, value]) =>
+    Number(db.string(key) === value && db.delete(key, 'del')),
+  ),
+  write('delex', -2, 'fast', 'waived', DELEX_KEY, delex),
+  read('digest', 2, 'fast whole_values', oneKey('RO access'), (db, [, key]) => {
+    const value = db.string(key);
+    return value === undefined ? null : digestOf(db, value);
+  }),
 ];
 
 export const stringOrNull = (db: Database, key: string): string | null =>
@@ -135,8 +128,7 @@ const COMPARISONS = ['ifeq', 'ifne', 'ifdeq', 'ifdne'];
 /** The options of each command besides the `EXPIRY_OPTIONS`. */
 const GETEX_WORDS = ['persist'];
 const MSETEX_WORDS = ['nx', 'xx', 'keepttl'];
-const REDIS_7_SET_WORDS = [...MSETEX_WORDS, 'get'];
-const SET_WORDS = [...REDIS_7_SET_WORDS, ...COMPARISONS];
+const SET_WORDS = [...MSETEX_WORDS, 'get', ...COMPARISONS];
 
 /** Parses the options from index `from` on: an expiry time, and these `words`. `beforeExpiry` runs between the checks of syntax and of the time. */
 function optionsOf(

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '../../../base/prng.ts';
-import { RELEASE } from '../../../common/releases.ts';
 import type { AccessChange } from '../../../api/access-change.ts';
 import { NO_ORIGIN } from '../../../api/redis/request.ts';
 import { firstCursor, parseCursor } from './format.ts';
@@ -11,8 +10,8 @@ import { assertError, Redis } from '#test/support/state/redis/redis.js';
 
 const keyAt = (at: number): string => `site:prices:${String(at).padStart(7, '0')}`;
 
-function filled(count: number, release = RELEASE): Redis {
-  const redis = new Redis({}, release);
+function filled(count: number): Redis {
+  const redis = new Redis();
   for (let from = 0; from < count; from += 10_000) {
     const length = Math.min(10_000, count - from);
     redis.call('mset', ...Array.from({ length }, (_, at) => [keyAt(from + at), 1]).flat());
@@ -41,6 +40,14 @@ const loop = (scan: string, remove: string, conversion: string, step = 1): strin
     c = ${conversion}
   until tonumber(c) == 0
   return count`;
+
+/** Scripts got positions instead of cursors before release 5, and may have stored them. */
+const positionOf = (key: string): string =>
+  `1${Buffer.from(key)
+    .values()
+    .map((code) => String(code).padStart(3, '0'))
+    .toArray()
+    .join('')}`;
 
 const ONE_PAGE = "return redis.call('scan', ARGV[1], 'match', ARGV[2], 'count', 1)";
 
@@ -110,13 +117,13 @@ function addUsers(redis: Redis, prefixes: Record<string, string>): void {
   apply({ action: 'switch', on: true });
 }
 
-test('users share a cursor through a key, also one that was stored at cluster version 4', () => {
-  const redis = filled(12, 4);
+test('users share a cursor through a key, also a position', () => {
+  const redis = filled(12);
   addUsers(redis, { u0: 'redis/', u1: 'redis/0/', u2: 'redis/0/site:' });
   const script = `local p = redis.call('scan', redis.call('get', 'site:at') or 0, 'match', 'site:p*', 'count', 1)
     redis.call('set', 'site:at', p[1]) return p[2][1]`;
   for (let at = 0; at < 12; at++) {
-    if (at === 2) redis.opened.machine.upgrade(RELEASE, 0);
+    if (at === 2) redis.call('set', 'site:at', positionOf(keyAt(2)));
     checkSaved(redis.opened);
     redis.opened.machine.load();
     redis.user = `u${at % 3}`;
@@ -218,24 +225,24 @@ test('a script that starts many scans stores only the newest cursors', () => {
   }
 });
 
-test('at cluster version 4 a script gets positions, which still work after the upgrade', () => {
-  const redis = filled(5, 4);
-  const [position] = page(redis, '0');
-  assert.match(position, /^1\d{57}$/);
-  assertError(page(redis, '30000000000000'), /invalid cursor/);
-  redis.opened.machine.upgrade(RELEASE, 0);
-  assert.deepEqual(page(redis, position)[1], [keyAt(1)]);
+test('a script can continue at a position', () => {
+  assert.deepEqual(page(filled(5), positionOf(keyAt(1)))[1], [keyAt(1)]);
 });
 
-test('a cursor has the digits of its release and its restarts, and avoids one that is taken', () => {
+test('a cursor of release 4 is still recognized, with its restarts', () => {
+  const cursor = { first: 3e15 + 64, name: '1 ada', restarts: 1, page: 5 };
+  assert.deepEqual(parseCursor('ada', '3000000000000069'), cursor);
+});
+
+test('a cursor has 14 digits and its restarts, and avoids one that is taken', () => {
   const prng = createPrng(2);
   for (let round = 0; round < 2_000; round++) {
-    const [release, restarts, seed] = [4 + prng.below(2), prng.below(4), String(prng.uint32())];
-    const taken = firstCursor(release, seed, restarts, () => false);
-    const first = firstCursor(release, seed, restarts, (each) => each === taken);
+    const [restarts, seed] = [prng.below(4), String(prng.uint32())];
+    const taken = firstCursor(seed, restarts, () => false);
+    const first = firstCursor(seed, restarts, (each) => each === taken);
     const text = String(first + 63);
     assert.notEqual(first, taken);
-    assert.equal(text.length, release === 4 ? 16 : 14);
+    assert.equal(text.length, 14);
     assert.deepEqual({ ...parseCursor('ada', text), name: '' }, { first, restarts, page: 63, name: '' });
   }
 });

@@ -8,7 +8,6 @@
  */
 import { createHash } from 'node:crypto';
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
-import { supports } from '../../../common/releases.ts';
 
 export const PAGES = 64;
 /** A scan whose cursor is lost starts again, but only this often, so that it always ends. */
@@ -16,8 +15,8 @@ const RESTARTS_MAX = 3;
 
 /** Lua prints numbers of up to 14 digits exactly. No position has that length, and times such as 20270101120000 are below the base. */
 const SHORT = { base: 3e13, hashes: 7e13 / 256, digits: 14 } as const;
-/** The cursors before `scriptCursors`. */
-const LONG = { base: 3e15, hashes: 2 ** 44, digits: 16 } as const;
+/** Servers exchange the names of chains relative to this number. */
+const NAME_BASE = 3e15;
 
 export interface Cursor {
   /** The cursor of the chain's first page. */
@@ -32,6 +31,7 @@ export interface Cursor {
 export const isShortCursor = (text: string): boolean =>
   text.length === SHORT.digits && /^[3-9]\d+$/.test(text);
 
+/** A client can still have a cursor of release 4, with 16 digits. Its scan starts again. */
 const isCursor = (text: string): boolean => isShortCursor(text) || /^[3-7]\d{15}$/.test(text);
 
 export function parseCursor(user: string, text: string): Cursor | null {
@@ -41,11 +41,10 @@ export function parseCursor(user: string, text: string): Cursor | null {
   return { first, name: chainName(user, first), restarts: (first / PAGES) % (RESTARTS_MAX + 1), page };
 }
 
-/** Names are relative to the long base, because servers of release 4 exchange them in that form. */
 export const chainName = (user: string, first: number): string =>
-  `${(first - LONG.base) / PAGES} ${encodeUtf8(user)}`;
+  `${(first - NAME_BASE) / PAGES} ${encodeUtf8(user)}`;
 
-export const firstOfChain = (name: string): number => LONG.base + Number.parseInt(name, 10) * PAGES;
+export const firstOfChain = (name: string): number => NAME_BASE + Number.parseInt(name, 10) * PAGES;
 
 /** The key that a position spells out. */
 export const keyAtPosition = (position: string): string =>
@@ -64,13 +63,8 @@ export const restartsAfter = (given: Cursor | null, isLost: boolean): number =>
   given === null ? 0 : Math.min(RESTARTS_MAX, given.restarts + Number(isLost));
 
 /** Derives the first cursor of a chain from a seed. It skips those that are taken, because their scans would skip keys. */
-export function firstCursor(
-  release: number,
-  seed: string,
-  restarts: number,
-  isTaken: (first: number) => boolean,
-): number {
-  const { base, hashes } = supports(release, 'scriptCursors') ? SHORT : LONG;
+export function firstCursor(seed: string, restarts: number, isTaken: (first: number) => boolean): number {
+  const { base, hashes } = SHORT;
   for (let hash = createHash('sha1').update(seed).digest().readUIntBE(0, 6); ; hash++) {
     const first = base + ((hash % hashes) * (RESTARTS_MAX + 1) + restarts) * PAGES;
     if (!isTaken(first)) return first;

@@ -11,10 +11,9 @@ interface Scope {
   readonly work: Work;
   readonly user: string;
   readonly permissions: Permissions | null;
-  readonly release: number;
 }
 
-/** The cursors that one request issues and uses. The newest are stored when it ends. Requires the feature `scriptCursors`. */
+/** The cursors that one request issues and uses. The newest are stored when it ends. */
 export class RequestCursors {
   readonly #scope: Scope;
   /** By cursor, oldest first; see `PoolName`. */
@@ -33,7 +32,7 @@ export class RequestCursors {
 
   /** Returns the cursor for the position that a script's SCAN with the cursor `given` has reached. */
   issue(given: string, position: string, database: number): string {
-    const { user, release, work } = this.#scope;
+    const { user, work } = this.#scope;
     const from = this.#find(given);
     if (from !== undefined) this.#hold(this.#passed, given, from);
     if (this.#passed.size > PASSED_MAX) this.#drop(this.#passed.keys().next().value as string);
@@ -42,7 +41,7 @@ export class RequestCursors {
     const restarts = restartsAfter(parseCursor(user, given), from === undefined);
     const isTaken = (first: number): boolean =>
       (this.#find(String(first))?.position ?? position) !== position;
-    const cursor = String(firstCursor(release, `${database} ${position}`, restarts, isTaken));
+    const cursor = String(firstCursor(`${database} ${position}`, restarts, isTaken));
     this.#hold(this.#latest, cursor, { position, database });
     return cursor;
   }

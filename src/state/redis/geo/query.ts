@@ -133,12 +133,7 @@ const AREA_OPTIONS = new Map([
 ]);
 
 /** GEOSEARCH or, with a destination, GEOSEARCHSTORE. A polygon excludes all of the `AREA_OPTIONS`. */
-export function searchQuery(
-  sorted: SortedSet,
-  args: Args,
-  destination: string | null,
-  allowsPolygon: boolean,
-): Query {
+export function searchQuery(sorted: SortedSet, args: Args, destination: string | null): Query {
   const query = { ...newQuery(), destination };
   const given = new Set<string>();
   for (let at = destination === null ? 2 : 3; at < args.length; at++) {
@@ -146,7 +141,7 @@ export function searchQuery(
     const area = AREA_OPTIONS.get(name);
     given.add(name);
     if (name === 'storedist' && destination !== null) query.storesDistances = true;
-    else if (name === 'bypolygon' && allowsPolygon) {
+    else if (name === 'bypolygon') {
       if (at + 2 >= args.length || [...AREA_OPTIONS.keys()].some((rival) => given.has(rival))) syntaxError();
       const vertices = verticesAt(args, at + 1);
       query.shape = { vertices, unitMeters: 1 };

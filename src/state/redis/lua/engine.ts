@@ -65,11 +65,9 @@ export class LuaEngine {
   #newest: Compiled | null = null;
   #run: Run | null = null;
   #loading: Loading | null = null;
-  readonly #hasFunctions: boolean;
 
-  /** `cacheBytesMax` affects the charged work, so it must be the same on all servers. Without `hasFunctions`, the memory is that of release 5. */
-  constructor(wasm: Uint8Array, cacheBytesMax = CACHE_BYTES_MAX, hasFunctions = true) {
-    this.#hasFunctions = hasFunctions;
+  /** `cacheBytesMax` affects the charged work, so it must be the same on all servers. */
+  constructor(wasm: Uint8Array, cacheBytesMax = CACHE_BYTES_MAX) {
     this.#cacheBytesMax = cacheBytesMax;
     this.#wasm = wasm;
     this.#instance = this.#instantiate();
@@ -240,7 +238,7 @@ export class LuaEngine {
       struct: structLibrary,
       cmsgpack: cmsgpackLibrary,
       redis: redisLibrary(current),
-      ...(this.#hasFunctions && { os: { clock: () => (lua.pushNumber(current().host.workSeconds()), 1) } }),
+      os: { clock: () => (lua.pushNumber(current().host.workSeconds()), 1) },
     };
     for (const [name, library] of Object.entries(libraries)) {
       if (lua.pushField(name) === NIL) {
@@ -262,7 +260,6 @@ export class LuaEngine {
     lua.do(api.lua_getmetatable, -1);
     lua.freeze();
     lua.do(api.lua_settop, HANDLER_INDEX);
-    if (!this.#hasFunctions) return;
     const protect = (): void => {
       refuseMissingFields(lua);
       lua.freeze();

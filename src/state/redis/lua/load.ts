@@ -11,7 +11,7 @@ const FILE = '#vendor/lua/liblua5.1.wasm';
 /** Another build could compute other results, and instrument.ts depends on the details of this one. */
 const SHA256 = 'cba969b97e8a319eba8996b5df488aed5cdd22a56f2de53b42598e474014e610';
 
-/** By their memory limit, which is negated without functions, newest last. Two are kept, because the state machines of a thread can be at different releases. */
+/** By their memory limit, newest last. Two are kept, because the state machines of a thread can have different settings. */
 const engines = new Map<number, LuaEngine>();
 const ENGINES_MAX = 2;
 
@@ -31,16 +31,13 @@ export function readLuaModule(pulse: () => void, scriptBytesMax: number): Uint8A
  * exception that stops the server, because the other servers do run the script. `pulse` is called regularly
  * while Lua loads.
  */
-export function luaEngine(pulse: () => void, scriptBytesMax: number, hasFunctions = true): LuaEngine {
-  const key = hasFunctions ? scriptBytesMax : -scriptBytesMax;
-  let engine = engines.get(key);
+export function luaEngine(pulse: () => void, scriptBytesMax: number): LuaEngine {
+  let engine = engines.get(scriptBytesMax);
   if (engine !== undefined) return engine;
   try {
     // The build of the lab defines `WebAssembly` as undefined, which removes the engine from it.
     engine =
-      typeof WebAssembly === 'undefined'
-        ? undefined
-        : new LuaEngine(readLuaModule(pulse, scriptBytesMax), undefined, hasFunctions);
+      typeof WebAssembly === 'undefined' ? undefined : new LuaEngine(readLuaModule(pulse, scriptBytesMax));
   } catch (cause) {
     // A read that gives up because it is long does so from `pulse`.
     if (cause instanceof Aborted) throw cause;
@@ -49,6 +46,6 @@ export function luaEngine(pulse: () => void, scriptBytesMax: number, hasFunction
   if (engine === undefined)
     throw new Error('cannot load Lua for a Redis script: WebAssembly is not available');
   for (const oldest of engines.keys()) if (engines.size >= ENGINES_MAX) engines.delete(oldest);
-  engines.set(key, engine);
+  engines.set(scriptBytesMax, engine);
   return engine;
 }

@@ -3,7 +3,7 @@
  *
  * - `script/<sha>`: a letter for the mode, one for the pool, `+` or `-` for recent use, and the SHA-256 of the text.
  * - `script-source/<sha>`: the Lua source.
- * - `script-shebang/<sha>`: the text before that, if there is any. From release 6.
+ * - `script-shebang/<sha>`: the text before that, if there is any.
  * - `script-pool/<pool>`: `<sha>:<bytes>` for each script of the pool, oldest first, separated by spaces.
  *
  * A full pool evicts by the second-chance algorithm. That approximates LRU, and a script that runs again and
@@ -70,7 +70,7 @@ export function setShebang(db: Database, sha: string, shebang: string): void {
   setRow(db, `script-shebang/${sha}`, shebang);
 }
 
-/** The whole text of a stored script. Null if an earlier release has stored it without its shebang line. */
+/** The whole text of a stored script. Null if its shebang line is missing, which releases before 6 did not store. */
 export function textOfScript(db: Database, sha: string, { mode }: StoredScript): string | null {
   const shebang = mode === MODE.plain ? '' : db.row(`script-shebang/${sha}`);
   return shebang === undefined ? null : shebang + sourceOf(db, sha);

@@ -8,7 +8,7 @@ export interface ConfiguredAcl {
   password: string;
   /** `acl-pubsub-default`. */
   grantsChannels: boolean;
-  /** Whether `default` needed no password at the start. The users of earlier cluster versions do not record that. */
+  /** Whether `default` needed no password at the start. A stored `default` without ACL rules does not record that. */
   readonly wasDefaultOpen: boolean;
   /** The SHA-256 digest of each stored hash of a password. Only the file and this process have them. */
   readonly digests: Map<string, string>;

@@ -49,7 +49,7 @@ const HAS_OWN_FILE = error(
 const hasOtherRoles = (name: string): KvraftError =>
   invalid(
     `ACL rules cannot describe the roles of the user '${name}': change it with kvraft user and kvraft role, or if it is from a ` +
-      'redis.conf, finish the upgrade and restart the server',
+      'redis.conf, restart the server',
   );
 
 /** One command, which runs after the server's earlier ones have completed. */

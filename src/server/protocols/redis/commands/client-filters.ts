@@ -1,7 +1,4 @@
-/**
- * The filters of CLIENT LIST and CLIENT KILL. They apply to the lines of CLIENT LIST, so they also work for the clients of a server
- * whose release does not know them.
- */
+/** The filters of CLIENT LIST and CLIENT KILL. They apply to the lines of CLIENT LIST, so they also work for the clients of other servers. */
 import { DEFAULT_USER } from '../../../../api/access-change.ts';
 import { decodeUtf8 } from '../../../../base/byte-strings.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
@@ -32,7 +29,7 @@ type ParseFilter = (value: string, label: string, caller: RedisClient) => Filter
 /** Only a user's name can contain spaces. */
 function fieldOf(line: string, name: string): string {
   if (name === 'user')
-    return / user=(.*?)(?: redir=-?\d+)? resp=\d lib-name=\S* lib-ver=\S*\n$/.exec(line)?.[1] ?? '';
+    return / user=(.*?) redir=-?\d+ resp=\d lib-name=\S* lib-ver=\S*\n$/.exec(line)?.[1] ?? '';
   const start = name.startsWith('lib-') ? line.lastIndexOf(` ${name}=`) : line.indexOf(` ${name}=`);
   return line.slice(start + name.length + 2).split(/[ \n]/, 1)[0] ?? '';
 }

@@ -3,7 +3,6 @@ import type { QuotaLimits } from '../../../../api/access-change.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { parseSetting, settingFault, SETTINGS, type SettingName } from '../../../../api/settings.ts';
 import { decodeUtf8, encodeUtf8 } from '../../../../base/byte-strings.ts';
-import { supports } from '../../../../common/releases.ts';
 import type { TlsFiles } from '../../../../common/tls/tls-files.ts';
 import { normalizeEvents } from '../../../../state/redis/pubsub.ts';
 import type { ReadView, SlowLogSettings } from '../../../service/kv-service.ts';
@@ -15,7 +14,7 @@ import { REPLICA_PRIORITY } from '../sentinel/roles.ts';
 import { formatSaveRules, parseSaveRules, type Snapshots } from '../snapshots.ts';
 import { LATENCY_PERCENTILES } from './info.ts';
 import { MAXMEMORY_PARAMETERS, maxmemoryParameters, parseMaxmemory } from './maxmemory.ts';
-import { formatOutputLimits, OUTPUT_LIMITS, parseOutputLimits, subscriberChanges } from './output-limits.ts';
+import { formatOutputLimits, OUTPUT_LIMITS, parseOutputLimits } from './output-limits.ts';
 import { isNoticeable, isTuning } from './tuning.ts';
 
 /** What a CONFIG SET does once all its values have proved valid. */
@@ -164,8 +163,7 @@ function clusterParameters(client: RedisClient): Parameters {
     timeout: {
       get: () => Math.ceil(store.settings.redisIdleMsMax / 1_000),
       set: integerIn(0, SETTINGS.redisIdleMsMax.max / 1_000, (seconds, { settings }) => {
-        // Earlier cluster versions have no timeout, and accept 0.
-        if (seconds > 0 || supports(store.release, 'idleTimeout')) settings.redisIdleMsMax = 1_000 * seconds;
+        settings.redisIdleMsMax = 1_000 * seconds;
       }),
     },
     [OUTPUT_LIMITS]: {
@@ -175,13 +173,7 @@ function clusterParameters(client: RedisClient): Parameters {
         if (typeof parsed === 'string') return parsed;
         if (parsed.limitsOthers === true)
           return 'kvraft pauses a normal client that does not read, so its limits are always 0';
-        // Earlier cluster versions accept only their fixed limits.
-        const { subscribers } = parsed;
-        const isSupported = supports(store.release, 'subscriberLimits');
-        return void Object.assign(
-          settings,
-          isSupported ? subscribers : subscriberChanges(store.settings, subscribers),
-        );
+        return void Object.assign(settings, parsed.subscribers);
       },
     },
     'notify-keyspace-events': {

@@ -2,7 +2,6 @@
 import type { KvraftError } from '../../../../common/errors.ts';
 import { limits } from '../../../../common/limits.ts';
 import { option } from '../../../../state/redis/arguments.ts';
-import { channelBytesMaxAt } from '../../../../state/format/key-sizes.ts';
 import { rangeOf } from '../../../../api/transaction.ts';
 import {
   CHANNEL,
@@ -73,8 +72,7 @@ function accessOf({ principal }: RedisClient, kind: TopicKind, names: readonly s
 
 function subscribe(client: RedisClient, kind: TopicKind, names: readonly string[]): ResultOrTask {
   const { principal, setup } = client;
-  const bytesMax =
-    kind === PATTERN ? limits.redisPatternBytesMax : channelBytesMaxAt(setup.service.store.release);
+  const bytesMax = kind === PATTERN ? limits.redisPatternBytesMax : limits.redisChannelBytesMax;
   if (names.some((name) => name.length > bytesMax))
     return error(`ERR a channel name or pattern exceeds the limit of ${bytesMax} bytes`);
   if (client.isGuest && kind !== SHARD_CHANNEL && admitsGuests(setup.cluster))

@@ -1,7 +1,6 @@
 /** The commands and messages of client-side caching. */
 import { KvraftError } from '../../../../common/errors.ts';
 import { limits } from '../../../../common/limits.ts';
-import { releaseOf, supports } from '../../../../common/releases.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { encodeReply, map, OK, RedisError, set, type Reply } from '../../../../api/redis/reply.ts';
 import { REDIS_PREFIX } from '../../../../api/redis/request.ts';
@@ -139,7 +138,7 @@ function tracking(client: RedisClient, args: readonly string[]): ResultOrTask {
   const added = mode === 'bcast' && given.prefixes.length === 0 ? [''] : given.prefixes;
   const prefixes = [...new Set([...current, ...added])].sort();
   const options: TrackingOptions = { mode, prefixes, redirect, isNoLoop: flags.has('noloop') };
-  // The barrier shows that this server has a leader, and knows the cluster version and the permissions.
+  // The barrier shows that this server has a leader, and knows the permissions.
   return (done) =>
     setup.service.read(principal, client.deadlineMs, (view) =>
       done(view.ok ? start(client, options) : view.error),
@@ -148,8 +147,6 @@ function tracking(client: RedisClient, args: readonly string[]): ResultOrTask {
 
 function start(client: RedisClient, options: TrackingOptions): Result {
   const { service } = client.setup;
-  if (!supports(service.store.release, 'requestTags'))
-    return error(`ERR client-side caching requires cluster version ${releaseOf('requestTags')}`);
   const denial = options.mode === 'bcast' ? service.check(client.principal, BROADCAST) : null;
   if (denial !== null || client.isGone) return denial;
   const tracker = service.redis.tracking.start(client.connection, options, client.tracker);
