@@ -155,7 +155,7 @@ export class Link {
 
   #ask(request: RpcRequest, pending: Omit<PendingRequest, 'bytes'>): number {
     const id = this.#nextId++;
-    const frame = encodeRequest(id, request, this.welcome.features);
+    const frame = encodeRequest(id, request);
     this.#pending.add(id, { bytes: frame.length, ...pending });
     this.#write(frame);
     return id;

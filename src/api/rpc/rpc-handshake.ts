@@ -15,7 +15,7 @@ export const RPC_VERSION = 1;
 
 const KIND = { hello: 1, welcome: 2, refusal: 3 } as const;
 
-/** Bits in a welcome that announce the server features added after the first release. */
+/** Bits in a welcome that announce the features of a server. */
 export const feature = {
   /** Ranges can omit values. */
   keysOnly: 1,
@@ -46,7 +46,7 @@ export const feature = {
 /** A bit among the features of a welcome: protected mode refuses this connection unless it logs in. */
 export const SHUT_OUT = 4_096;
 
-/** Bits in a hello that announce the reply formats, added after the first release, that the client can decode. */
+/** Bits in a hello that announce the reply formats that the client can decode. */
 export const clientFeature = {
   /** Notifications of changes to the server list. */
   servers: 1,

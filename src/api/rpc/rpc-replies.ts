@@ -104,7 +104,7 @@ export interface RpcBackup {
   readonly keys: number;
   /** The log time to which the expiry times of keys refer. */
   readonly logTimeMs: number;
-  /** The cluster's wall-clock time at `logTimeMs`. Absent before release 4. */
+  /** The cluster's wall-clock time at `logTimeMs`. Absent if the clock has not been set. */
   readonly wallTimeMs?: number;
 }
 

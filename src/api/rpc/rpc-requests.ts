@@ -18,7 +18,6 @@ import * as redis from '../redis/request.ts';
 import type { RedisRequest } from '../redis/request.ts';
 import { RESTORE_NOTE_BYTES_MAX, RESTORE_STEPS, type RestorePreparation } from '../restore-status.ts';
 import type { Credentials } from '../wire/credentials.ts';
-import { allFeatures, feature } from './rpc-handshake.ts';
 
 export type { Fence } from '../ops.ts';
 export type { Credentials } from '../wire/credentials.ts';
@@ -79,7 +78,7 @@ export interface RangeRequest {
   readonly end: string | null;
   readonly reverse: boolean;
   readonly entriesMax: number;
-  /** Return empty values. A server without `feature.keysOnly` still sends them. */
+  /** Return empty values. */
   readonly keysOnly: boolean;
   /** If absent, the current state is read. */
   readonly past?: Past;
@@ -90,7 +89,7 @@ export interface WatchRequest {
   readonly prefix: string;
   /** The first version to return, or 0 to start at the next change. */
   readonly from: number;
-  /** The scope from the watch's previous page, or 0 for a new watch. Older clients omit it. */
+  /** The scope from the watch's previous page, or 0 for a new watch. Without it, the pages have no scope. */
   readonly scope?: number;
   /** If true, events include the previous record. */
   readonly previous?: boolean;
@@ -142,7 +141,7 @@ export type RpcRequest =
   /** Names the client of this connection, for operators. */
   | { readonly type: 'set-name'; readonly name: string }
   | { readonly type: 'register' }
-  /** `lowest` acknowledges replies like that of a batch. It is left out for a server without `feature.acknowledgments`. */
+  /** `lowest` acknowledges replies like that of a batch. */
   | { readonly type: 'keep-alive'; readonly session: number; readonly lowest?: number }
   | { readonly type: 'end-session'; readonly session: number }
   | BatchRequest
@@ -188,8 +187,7 @@ export type RpcRequestType = RpcRequest['type'];
 interface Codec<R> {
   /** The type's number on the wire, which is never reused. */
   readonly code: number;
-  /** Encodes the request for a server with these features. */
-  encode(request: R, features: number): unknown[];
+  encode(request: R): unknown[];
   /** Throws `PROTOCOL`. */
   decode(fields: Fields): R;
 }
@@ -206,8 +204,7 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   register: { code: 1, encode: () => [], decode: () => ({ type: 'register' }) },
   'keep-alive': {
     code: 2,
-    encode: ({ session, lowest }, features) =>
-      lowest !== undefined && (features & feature.acknowledgments) !== 0 ? [session, lowest] : [session],
+    encode: ({ session, lowest }) => (lowest !== undefined ? [session, lowest] : [session]),
     decode: (fields) => ({
       type: 'keep-alive',
       session: fields.uint(),
@@ -221,14 +218,14 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   },
   batch: {
     code: 4,
-    encode: ({ session, number, lowest, atomic, ops, fence, bringsBack }, features) => [
+    encode: ({ session, number, lowest, atomic, ops, fence, bringsBack }) => [
       session,
       number,
       lowest,
       atomic,
       ops.map(encodeOp),
       fence === null ? null : [encodeKey(fence.lock), fence.token],
-      ...(bringsBack !== undefined && (features & feature.bringsBack) !== 0 ? [bringsBack] : []),
+      ...(bringsBack !== undefined ? [bringsBack] : []),
     ],
     decode: (fields) => ({
       type: 'batch',
@@ -243,7 +240,7 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   },
   get: {
     code: 5,
-    encode: ({ stale, keys, past }, features) => [stale, keys.map(encodeKey), ...pastFields(past, features)],
+    encode: ({ stale, keys, past }) => [stale, keys.map(encodeKey), ...pastFields(past)],
     decode(fields) {
       const stale = fields.bool();
       const list = fields.list();
@@ -253,14 +250,14 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   },
   range: {
     code: 6,
-    encode: ({ stale, start, end, reverse, entriesMax, keysOnly, past }, features) => [
+    encode: ({ stale, start, end, reverse, entriesMax, keysOnly, past }) => [
       stale,
       encodeKey(start),
       end === null ? null : encodeKey(end),
       reverse,
       entriesMax,
-      ...((keysOnly && (features & feature.keysOnly) !== 0) || past !== undefined ? [keysOnly] : []),
-      ...pastFields(past, features),
+      ...(keysOnly || past !== undefined ? [keysOnly] : []),
+      ...pastFields(past),
     ],
     decode: (fields) => ({
       type: 'range',
@@ -285,11 +282,10 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   },
   watch: {
     code: 9,
-    encode({ prefix, from, scope, previous }, features) {
+    encode({ prefix, from, scope, previous }) {
       const fields = [encodeKey(prefix), from];
-      // Always send `previous`, so that an older server rejects the request instead of omitting previous records.
       if (previous !== undefined) return [...fields, scope ?? 0, previous];
-      return scope !== undefined && (features & feature.scope) !== 0 ? [...fields, scope] : fields;
+      return scope !== undefined ? [...fields, scope] : fields;
     },
     decode: (fields) => ({
       type: 'watch',
@@ -357,10 +353,7 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   },
   'backup-taken': {
     code: 20,
-    encode: ({ takenAtMs, everyMs }, features) => [
-      takenAtMs,
-      ...(everyMs !== undefined && (features & feature.continuousBackups) !== 0 ? [everyMs] : []),
-    ],
+    encode: ({ takenAtMs, everyMs }) => [takenAtMs, ...(everyMs !== undefined ? [everyMs] : [])],
     decode: (fields) => ({
       type: 'backup-taken',
       takenAtMs: fields.uint(),
@@ -398,12 +391,10 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   },
   'restore-begin': {
     code: 21,
-    encode: ({ backup, attempt, version, logTimeMs, takenAtMs, source }, features) => [
+    encode: ({ backup, attempt, version, logTimeMs, takenAtMs, source }) => [
       ...[backup, attempt, version, logTimeMs],
-      ...(takenAtMs !== undefined && (features & feature.backupTime) !== 0 ? [takenAtMs] : []),
-      ...(takenAtMs !== undefined && source !== undefined && (features & feature.backupNotes) !== 0
-        ? [source]
-        : []),
+      ...(takenAtMs !== undefined ? [takenAtMs] : []),
+      ...(takenAtMs !== undefined && source !== undefined ? [source] : []),
     ],
     decode: (fields) => ({
       type: 'restore-begin',
@@ -467,11 +458,10 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   },
 };
 
-/** Always sent, so that an older server rejects the request instead of returning the current state. */
-function pastFields(past: Past | undefined, features: number): unknown[] {
+function pastFields(past: Past | undefined): unknown[] {
   if (past === undefined) return [];
   if (!('version' in past)) return 'agoMs' in past ? [past.agoMs, true] : [past.timeMs, true, true];
-  return [past.version, false, ...(past.beforeDeletion && (features & feature.moments) !== 0 ? [true] : [])];
+  return [past.version, false, ...(past.beforeDeletion ? [true] : [])];
 }
 
 function pastOf(fields: Fields): { readonly past?: Past } {
@@ -500,10 +490,9 @@ const byCode = new Map<number, Codec<RpcRequest>>(
   Object.values(codecs).map((codec) => [codec.code, codec as unknown as Codec<RpcRequest>]),
 );
 
-/** `features` are those of the receiving server. Fields that it does not support are omitted. */
-export function encodeRequest(id: number, request: RpcRequest, features = allFeatures): Buffer {
+export function encodeRequest(id: number, request: RpcRequest): Buffer {
   const codec = codecs[request.type] as unknown as Codec<RpcRequest>;
-  return packFrame([codec.code, id, ...codec.encode(request, features)]);
+  return packFrame([codec.code, id, ...codec.encode(request)]);
 }
 
 /** A decoded request, or the error for a malformed one whose id could be read. */
