@@ -25,15 +25,15 @@ export interface Grants {
   readonly backup?: true;
   /** Redis commands that the role's users cannot run, whatever their other roles allow. See `isCommandName`. */
   readonly deny?: readonly string[];
-  /** Administrative Redis commands that the role's users can run as an administrator would, unless a role denies them. From release 6. */
+  /** Administrative Redis commands that the role's users can run as an administrator would, unless a role denies them. */
   readonly allow?: readonly string[];
   /**
    * The role's users must call these Redis commands by other names, on a Redis port and in scripts. The names are lower-case byte strings,
    * and an empty one leaves the command without a name. They serve as secrets, so no listing has them, and a change that omits them
-   * keeps them. From release 6.
+   * keeps them.
    */
   readonly rename?: readonly (readonly [command: string, name: string])[];
-  /** Redis's ACL rules for keys, channels and commands, as byte strings. See `isRule`. From release 6. */
+  /** Redis's ACL rules for keys, channels and commands, as byte strings. See `isRule`. */
   readonly rules?: readonly string[];
 }
 
@@ -65,9 +65,9 @@ type PlainChange =
       readonly roles?: readonly string[];
       /** Null removes the password, which disables password login. */
       readonly password?: PasswordHash | null;
-      /** A disabled user cannot log in. From release 6. */
+      /** A disabled user cannot log in. */
       readonly isOff?: boolean;
-      /** Sets the role `ruleRoleOf(user)` to exactly these rules, in the same step. From release 6. */
+      /** Sets the role `ruleRoleOf(user)` to exactly these rules, in the same step. */
       readonly rules?: readonly string[];
     }
   | { readonly action: 'remove-user'; readonly user: string }
@@ -97,9 +97,9 @@ export interface QuotaLimits {
   readonly bytes?: number | undefined;
   /** Requests per second on each server. */
   readonly requests?: number | undefined;
-  /** Deletes keys to stay within `keys` and `bytes`, instead of refusing writes. From release 5. */
+  /** Deletes keys to stay within `keys` and `bytes`, instead of refusing writes. */
   readonly evict?: EvictionPolicy | undefined;
-  /** False if no request may read the values that the keys had earlier. A change that omits it keeps it. From release 6. */
+  /** False if no request may read the values that the keys had earlier. A change that omits it keeps it. */
   readonly history?: boolean | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** What the commands that keep backups report to the cluster, so that its status can show it. From release 5. */
+/** What the commands that keep backups report to the cluster, so that its status can show it. */
 
 /** The position of a topic is stored in logs. */
 export const BACKUP_TOPICS = ['period', 'garbage', 'verification'] as const;

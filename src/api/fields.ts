@@ -124,7 +124,6 @@ export const span = plain('duration', isUint);
 /** A duration of 1 or more milliseconds. */
 export const duration = plain('duration', (encoded): encoded is number => isUint(encoded) && encoded > 0);
 
-/** From release 3. */
 export const clientName = field<string>('clientName', {
   encode: encodeKey,
   decode(encoded) {

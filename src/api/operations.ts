@@ -3,13 +3,8 @@
  * all read it, so a new operation starts with a row here.
  */
 import { KvraftError } from '../common/errors.ts';
-import { RELEASE, releaseOf, versionFor, type Feature } from '../common/releases.ts';
-import {
-  decodeAccessChange,
-  encodeAccessChange,
-  type AccessChange,
-  type PermissionLevel,
-} from './access-change.ts';
+import { RELEASE, versionFor } from '../common/releases.ts';
+import { decodeAccessChange, encodeAccessChange, type PermissionLevel } from './access-change.ts';
 import {
   boolean,
   clientName,
@@ -43,8 +38,6 @@ export type OpName = Op['op'];
 export interface Traits {
   /** Stored in logs, so never reused. Codes from 20 up are for memcached-only operations. */
   readonly code: number;
-  /** The lowest cluster version at which the operation may be proposed. Older servers do not know it. */
-  readonly release: number;
   /** True if the operation acts on one key, and can therefore be part of an atomic batch. */
   readonly hasKey: boolean;
   readonly right: PermissionLevel;
@@ -75,7 +68,6 @@ interface Row<O extends Op> extends Traits {
 const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>> } = {
   set: {
     code: 1,
-    release: 1,
     fields: {
       value,
       flags,
@@ -92,7 +84,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   cas: {
     code: 2,
-    release: 1,
     fields: {
       value,
       flags,
@@ -110,7 +101,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   delete: {
     code: 3,
-    release: 1,
     fields: { version: usually(version, 0) },
     hasKey: true,
     right: 'write',
@@ -121,7 +111,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   append: {
     code: 4,
-    release: 1,
     fields: {
       value,
       when: usually(oneOf('always', 'present'), 'always'),
@@ -136,7 +125,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   prepend: {
     code: 5,
-    release: 1,
     fields: {
       value,
       when: usually(oneOf('always', 'present'), 'always'),
@@ -151,7 +139,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   increment: {
     code: 6,
-    release: 1,
     fields: {
       by: number,
       down: boolean,
@@ -170,7 +157,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   touch: {
     code: 7,
-    release: 1,
     fields: { ttlMs: ttl },
     hasKey: true,
     right: 'write',
@@ -181,7 +167,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   'put-hash': {
     code: 8,
-    release: 1,
     fields: { value },
     hasKey: true,
     right: 'write',
@@ -192,7 +177,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   check: {
     code: 9,
-    release: 1,
     fields: { version: orNull(version) },
     hasKey: true,
     right: 'read',
@@ -203,7 +187,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   flush: {
     code: 10,
-    release: 1,
     fields: { delayMs: optional(duration, 0) },
     hasKey: false,
     right: 'manage',
@@ -214,7 +197,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   'lease-grant': {
     code: 11,
-    release: 1,
     fields: { ttlMs: duration, owner: optional(version, 0), clientName: optional(clientName, '') },
     hasKey: false,
     right: 'write',
@@ -225,7 +207,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   'lease-keep-alive': {
     code: 12,
-    release: 1,
     fields: { lease },
     hasKey: false,
     right: 'write',
@@ -237,7 +218,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   'lease-revoke': {
     code: 13,
-    release: 1,
     fields: { lease },
     hasKey: false,
     right: 'write',
@@ -248,7 +228,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   getset: {
     code: 14,
-    release: 2,
     fields: { value },
     hasKey: true,
     right: 'write',
@@ -259,7 +238,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   access: {
     code: 15,
-    release: 2,
     fields: { change: embedded('change', encodeAccessChange, decodeAccessChange) },
     hasKey: false,
     right: 'manage',
@@ -270,7 +248,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   'lease-open': {
     code: 16,
-    release: 2,
     fields: {
       ttlMs: duration,
       name: number,
@@ -286,7 +263,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   transaction: {
     code: 17,
-    release: 2,
     fields: { transaction: embedded('transaction', encodeTransaction, decodeTransaction) },
     hasKey: false,
     right: 'write',
@@ -297,7 +273,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   redis: {
     code: 18,
-    release: 3,
     fields: { request: embedded('redis', encodeRequest, decodeRequest) },
     hasKey: false,
     right: 'write',
@@ -308,7 +283,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   visit: {
     code: 20,
-    release: 1,
     fields: { ttlMs: orNull(ttl), vivifyTtlMs: orNull(ttl), recacheMs: orNull(span) },
     hasKey: true,
     right: 'write',
@@ -319,7 +293,6 @@ const rows: { readonly [Name in OpName]: Row<Extract<Op, { readonly op: Name }>>
   },
   invalidate: {
     code: 21,
-    release: 1,
     fields: { version, ttlMs: orNull(ttl) },
     hasKey: true,
     right: 'write',
@@ -361,51 +334,16 @@ export function leavesNothing(op: Op): boolean {
   return fields.some(({ kind, name }) => kind === 'ttl' && values[name] === EXPIRED);
 }
 
-/** Something that needs a release, with its name for messages. */
-interface Need {
-  readonly name: string;
-  readonly release: number;
-}
-
-/** Returns null for a change that every release with access changes knows. */
-export function needOfChange(change: AccessChange): Need | null {
-  const need = (name: string, feature: Feature): Need => ({ name, release: releaseOf(feature) });
-  switch (change.action) {
-    case 'set-settings':
-      return { name: 'changing this replicated setting', release: releaseOfChanges(change.settings) };
-    case 'set-alarm':
-      return need('changing an alarm', 'alarms');
-    case 'set-user':
-      if ((change.rules ?? change.isOff) !== undefined) return need('a user with ACL rules', 'aclRules');
-      return change.password?.input === undefined ? null : need('this form of passwords', 'passwordSets');
-    case 'set-role':
-      if (change.grants.rules !== undefined) return need('a role with ACL rules', 'aclRules');
-      if (change.grants.rename !== undefined) return need('renaming commands', 'renamedCommands');
-      if (change.grants.allow !== undefined) return need('allowing commands', 'allowedCommands');
-      if (change.grants.backup === true) return need('the backup permission', 'backupPermission');
-      return change.grants.deny === undefined ? null : need('denying commands', 'deniedCommands');
-    case 'add-token':
-      return change.label === undefined ? null : need('labeling a token', 'tokenDetails');
-    case 'set-quota':
-      if (change.history !== undefined) return need('turning the history off or on', 'quotasWithoutHistory');
-      return change.evict === undefined ? null : need('eviction', 'eviction');
-    default:
-      return null;
-  }
-}
-
-function needOf(op: Op): Need {
-  if (op.op === 'access') return (op.change && needOfChange(op.change)) ?? rowOf(op);
-  return 'clientName' in op
-    ? { name: 'storing a client name', release: releaseOf('leaseClientNames') }
-    : rowOf(op);
-}
-
 /** Returns the error for operations that are too new for this cluster version, or null if all may be proposed. */
 export function tooNew(ops: readonly Op[], clusterRelease: number): KvraftError | null {
   if (clusterRelease >= RELEASE) return null;
-  const newer = ops.map(needOf).find(({ release }) => release > clusterRelease);
-  return newer === undefined ? null : upgradeRequired(newer.name, newer.release, clusterRelease);
+  for (const op of ops) {
+    if (op.op !== 'access' || op.change?.action !== 'set-settings') continue;
+    const release = releaseOfChanges(op.change.settings);
+    if (release > clusterRelease)
+      return upgradeRequired('changing this replicated setting', release, clusterRelease);
+  }
+  return null;
 }
 
 /** The error for something that needs a later release than the cluster version. */

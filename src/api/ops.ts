@@ -163,7 +163,7 @@ export interface LeaseGrantOp {
   readonly ttlMs: number;
   /** The id of the user who may renew and revoke the lease. Absent or 0 allows any user with write permission. */
   readonly owner?: number;
-  /** The name of the client that creates the lease, for operators. From release 3. */
+  /** The name of the client that creates the lease, for operators. */
   readonly clientName?: string;
 }
 
@@ -250,7 +250,7 @@ export interface BatchCommand {
   readonly fence?: Fence;
   /** Absent if there were no users when the batch was sent. */
   readonly access?: CheckedAccess;
-  /** True in a server's own session. Such a batch never waits for space, and its reply is recorded only if it is cheap. From release 5. */
+  /** True in a server's own session. Such a batch never waits for space, and its reply is recorded only if it is cheap. */
   readonly isServer?: true;
 }
 

@@ -5,7 +5,7 @@
 import { parseBytes } from '../common/input/parse-bytes.ts';
 import { parseDurationOrZero } from '../common/input/parse-duration.ts';
 import { limits } from '../common/limits.ts';
-import { releaseOf } from '../common/releases.ts';
+import { OLDEST_RELEASE, releaseOf, type Feature } from '../common/releases.ts';
 import { DATABASES_MAX, DEFAULT_DATABASES } from './collections/commands.ts';
 
 const MIB = 1024 * 1024;
@@ -22,8 +22,8 @@ export interface SettingDefinition {
   readonly note?: string;
   /** False if no request is refused because of this setting. */
   readonly isLimit?: false;
-  /** The cluster version that can store the setting. */
-  readonly release: number;
+  /** Set if the oldest cluster version cannot store the setting. */
+  readonly feature?: Feature;
 }
 
 export interface FileSettingDefinition extends SettingDefinition {
@@ -46,7 +46,6 @@ const STATE_SETTINGS = {
     max: 3_600_000,
     description: 'the work that a Redis request can do beyond what its size and its data allow',
     note: 'See [Work budget](limits.md#work-budget).',
-    release: 4,
   },
   redisWorkMsMax: {
     unit: 'ms',
@@ -54,7 +53,6 @@ const STATE_SETTINGS = {
     min: 500,
     max: 3_600_000,
     description: 'the work of one Redis request, however much data it uses',
-    release: 4,
   },
   redisRequestMemoryBytesMax: {
     unit: 'bytes',
@@ -63,7 +61,6 @@ const STATE_SETTINGS = {
     max: 262_144 * MIB,
     description: 'all memory of one Redis request; by default, what the smallest member has for it',
     note: 'See [Memory](#memory).',
-    release: 5,
   },
   redisScriptBytesMax: {
     unit: 'bytes',
@@ -71,7 +68,6 @@ const STATE_SETTINGS = {
     min: MIB,
     max: 1_024 * MIB,
     description: 'the memory of a Lua script',
-    release: 4,
   },
   redisChangesBytesMax: {
     unit: 'bytes',
@@ -79,7 +75,6 @@ const STATE_SETTINGS = {
     min: 32 * MIB,
     max: 65_536 * MIB,
     description: 'the memory for the keys and elements that one Redis request uses or writes',
-    release: 4,
   },
   redisCommandBytesMax: {
     unit: 'bytes',
@@ -88,7 +83,6 @@ const STATE_SETTINGS = {
     // Unanswered requests share a third of `limits.clientBytesMax`.
     max: 192 * MIB,
     description: 'a Redis command or MULTI block, counting 32 bytes more for each argument',
-    release: 4,
   },
   redisReplyBytesMax: {
     unit: 'bytes',
@@ -97,7 +91,6 @@ const STATE_SETTINGS = {
     // A reply is built as one string, and V8 limits those to just under 512 MiB.
     max: 384 * MIB,
     description: 'the reply to one Redis request',
-    release: 4,
   },
   redisTrackedKeysMax: {
     unit: 'keys',
@@ -107,7 +100,6 @@ const STATE_SETTINGS = {
     description: 'the keys that a server tracks for client-side caching; 0 for as many as fit',
     note: 'See [Client-side caching](redis.md#client-side-caching).',
     isLimit: false,
-    release: 4,
   },
   redisIdleMsMax: {
     unit: 'ms',
@@ -117,7 +109,6 @@ const STATE_SETTINGS = {
     description: 'the time after which an idle Redis connection is closed; 0 for never',
     note: 'Redis calls it `timeout`.',
     isLimit: false,
-    release: 5,
   },
   redisSubscriberBytesMax: {
     unit: 'bytes',
@@ -126,7 +117,6 @@ const STATE_SETTINGS = {
     max: 262_144 * MIB,
     description: 'the unread messages at which a Redis subscriber is closed; 0 for as many as fit',
     note: 'See [Slow subscribers](limits.md#slow-subscribers).',
-    release: 6,
   },
   redisSubscriberSoftBytesMax: {
     unit: 'bytes',
@@ -134,7 +124,6 @@ const STATE_SETTINGS = {
     min: 0,
     max: 262_144 * MIB,
     description: 'the unread messages that a Redis subscriber can have only briefly; 0 for no such limit',
-    release: 6,
   },
   redisSubscriberSoftMsMax: {
     unit: 'ms',
@@ -143,7 +132,6 @@ const STATE_SETTINGS = {
     max: 365 * 24 * HOUR_MS,
     description: 'the time for which a Redis subscriber can exceed redisSubscriberSoftBytesMax',
     isLimit: false,
-    release: 6,
   },
   redisDatabases: {
     unit: 'count',
@@ -153,7 +141,6 @@ const STATE_SETTINGS = {
     description: 'the number of Redis databases',
     note: 'See [Databases](redis.md#databases).',
     isLimit: false,
-    release: 6,
   },
   redisRdbVersion: {
     unit: 'count',
@@ -163,7 +150,7 @@ const STATE_SETTINGS = {
     description: 'the RDB version of the Redis that reads the dumps; 80 for Valkey 9, 0 for any',
     note: 'See [The format of dumps](redis.md#the-format-of-dumps).',
     isLimit: false,
-    release: 7,
+    feature: 'originFormat',
   },
   legacyClients: {
     unit: 'count',
@@ -173,7 +160,6 @@ const STATE_SETTINGS = {
     description: 'if 1, an adopted cluster admits its earlier clients without TLS, or as the user default',
     note: 'See [Legacy clients](security.md#legacy-clients).',
     isLimit: false,
-    release: 6,
   },
   anonymousClients: {
     unit: 'count',
@@ -182,7 +168,6 @@ const STATE_SETTINGS = {
     max: 1,
     description: 'if 1, those legacy clients are the user default without a login; a restore does not set it',
     isLimit: false,
-    release: 6,
   },
   etcdRequestBytesMax: {
     unit: 'bytes',
@@ -191,7 +176,6 @@ const STATE_SETTINGS = {
     max: limits.valueBytesCeiling,
     description: 'an etcd request',
     note: 'Reads and watch fragments can have 512 KiB more.',
-    release: 4,
   },
   etcdTransactionOpsMax: {
     unit: 'count',
@@ -201,7 +185,6 @@ const STATE_SETTINGS = {
     // A transaction with two full branches stays within `limits.decodedValuesMax`.
     max: 8_192,
     description: 'the comparisons, or the operations of one branch, in an etcd transaction',
-    release: 4,
   },
   etcdWatchBatchBytes: {
     unit: 'bytes',
@@ -211,7 +194,6 @@ const STATE_SETTINGS = {
     description: 'the changes that an etcd watch gets at once while it is behind',
     note: 'A change affects only new watches.',
     isLimit: false,
-    release: 4,
   },
   etcdProgressIntervalMs: {
     unit: 'ms',
@@ -220,7 +202,6 @@ const STATE_SETTINGS = {
     max: 3_600_000,
     description: 'the time between the progress notifications of an idle etcd watch',
     isLimit: false,
-    release: 4,
   },
   etcdQuotaAlarm: {
     unit: 'count',
@@ -230,7 +211,6 @@ const STATE_SETTINGS = {
     description: 'if 1, an etcd write that exceeds the byte quota on all keys activates the NOSPACE alarm',
     note: 'See [Alarms](etcd.md#alarms).',
     isLimit: false,
-    release: 4,
   },
 } as const satisfies Readonly<Record<string, SettingDefinition>>;
 
@@ -247,7 +227,6 @@ export const FILE_SETTINGS = {
     description: 'the age of the key history',
     note: 'See [Retention](history.md#retention).',
     isLimit: false,
-    release: 5,
     fileRelease: 2,
   },
   historyBytesMax: {
@@ -257,7 +236,6 @@ export const FILE_SETTINGS = {
     max: 1_048_576 * MIB,
     description: 'the disk space of the key history; a small disk lowers the default',
     isLimit: false,
-    release: 5,
     fileRelease: 2,
     defaultDependsOn: 'disk',
   },
@@ -269,7 +247,6 @@ export const FILE_SETTINGS = {
     description: 'the log kept for a follower that is down; a small disk or memory lowers the default',
     note: 'A follower that is catching up gets more.',
     isLimit: false,
-    release: 5,
     fileRelease: 1,
     defaultDependsOn: 'memory',
   },
@@ -280,7 +257,6 @@ export const FILE_SETTINGS = {
     max: limits.keyBytesConfigurableMax,
     description: 'a key in a request, except through Redis and etcd',
     note: 'See [Libraries](libraries.md) before you change it.',
-    release: 5,
     fileRelease: 1,
   },
   valueBytesMax: {
@@ -289,7 +265,6 @@ export const FILE_SETTINGS = {
     min: 1,
     max: limits.valueBytesCeiling,
     description: 'a value in a request; for Redis, the default is 16 MiB',
-    release: 5,
     fileRelease: 1,
     defaultDependsOn: 'protocol',
   },
@@ -302,7 +277,6 @@ export const FILE_SETTINGS = {
     description: 'the time that a request waits for a majority',
     note: 'It is longer on [slow disks](operations.md#slow-servers).',
     isLimit: false,
-    release: 5,
     fileRelease: 1,
     fileMin: 1,
   },
@@ -313,7 +287,6 @@ export const FILE_SETTINGS = {
     max: 1,
     description: 'if 1, etcd clients can compact the key history',
     isLimit: false,
-    release: 5,
     fileRelease: 2,
   },
 } as const satisfies Readonly<Record<string, FileSettingDefinition>>;
@@ -365,8 +338,11 @@ export function settingFault(name: string, value: unknown): string | null {
 /** The cluster version that these changes need. */
 export const releaseOfChanges = (changes: SettingChanges): number =>
   Math.max(
-    releaseOf('replicatedSettings'),
-    ...Object.keys(changes).map((name) => SETTINGS[name as SettingName].release),
+    OLDEST_RELEASE,
+    ...Object.keys(changes).flatMap((name) => {
+      const { feature }: SettingDefinition = SETTINGS[name as SettingName];
+      return feature === undefined ? [] : releaseOf(feature);
+    }),
   );
 
 export const isSettingChanges = (value: unknown): value is SettingChanges =>

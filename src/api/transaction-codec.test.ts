@@ -77,7 +77,7 @@ test('a truncated or too deeply nested transaction decodes to null', () => {
   assert.equal(decodeTransaction(encodeTransaction(nested)), null);
 });
 
-test('a bigint operand is valid only as a lease name in a transaction of release 3', () => {
+test('a bigint operand is valid only as a lease name in a transaction that omits large values', () => {
   const isValid = (
     by: 'lease' | 'created',
     operand: bigint,

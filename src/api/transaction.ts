@@ -42,7 +42,7 @@ export interface Comparison {
   readonly relation: (typeof relations)[number];
   /**
    * Bytes when comparing values, and a number otherwise. A bigint compares a lease by its name, as a signed 64-bit number. It is
-   * valid only in a transaction with `omitsLarge`, and so from release 3.
+   * valid only in a transaction with `omitsLarge`.
    */
   readonly operand: number | bigint | Uint8Array;
 }
@@ -86,8 +86,7 @@ export interface TransactionRequest {
   readonly ifHeld: readonly TransactionStep[];
   readonly otherwise: readonly TransactionStep[];
   /**
-   * Lets a step with a large result be `omitted`, instead of failing the transaction. Only for the outermost transaction. From
-   * release 3.
+   * Lets a step with a large result be `omitted`, instead of failing the transaction. Only for the outermost transaction.
    */
   readonly omitsLarge?: true;
 }

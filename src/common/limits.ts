@@ -13,9 +13,6 @@ export const limits = {
   keyBytesConfigurableMax: 1_900,
   /** The longest key in the store, and the limit of the Redis and etcd ports: 8 KiB after the prefix of any Redis database. */
   keyBytesCeiling: 8 * KIB + 'redis/15/'.length,
-  /** The same limit at earlier cluster versions. */
-  keyBytesCeilingOfRelease3: 1_900,
-  keyBytesCeilingOfRelease2: 1_024,
   /** A prefix or range bound in a role or a quota. */
   prefixBytesMax: 1_024,
   /** The default maximum value size, and the highest configurable one, which is the default for Redis commands. */
@@ -121,7 +118,6 @@ export const limits = {
   transactionOpsMax: 128,
   /** The size of a Redis channel name, which can contain a key, and of a pattern. The state machine enforces these too. */
   redisChannelBytesMax: 9 * KIB,
-  redisChannelBytesMaxOfRelease3: 1_024,
   redisPatternBytesMax: 1_024,
   /** The distinct patterns of one server, as long as publishers pay for matching them. */
   redisPatternsMaxOfRelease4: 1_024,
@@ -151,7 +147,7 @@ export const limits = {
   jsonDepthMax: 256,
   protobufDepthMax: 128,
   msgpackDepthMax: 32,
-  /** Levels of an etcd transaction, including the outermost. The log format of release 2 allows no more. */
+  /** Levels of an etcd transaction, including the outermost. The log format allows no more. */
   transactionDepthMax: 50,
   /**
    * Values in one JSON or MessagePack message, and nested messages and list items in one Protocol Buffers request. Millions of tiny values

@@ -5,7 +5,6 @@ import { Packr } from 'msgpackr/pack';
 import { RESTORE_STEPS } from '../api/restore-status.ts';
 import { BACKUP_TOPICS } from '../api/backup-notes.ts';
 import { limits } from '../common/limits.ts';
-import { RELEASE } from '../common/releases.ts';
 import type { Command } from './commands.ts';
 import { decodeCommand, encodeCommand } from './commands.ts';
 import type { OpParts } from '#test/support/state/op-arbitraries.js';
@@ -43,8 +42,8 @@ const command: fc.Arbitrary<Command> = fc.oneof(
       number: fc.integer({ min: 1, max: 2 ** 53 - 1 }),
       back: uint,
       batch: fc.oneof(
-        fc.record({ atomic: fc.constant(false), ops: fc.array(allOps(parts, RELEASE)) }),
-        fc.record({ atomic: fc.constant(true), ops: fc.array(keyOps(parts, RELEASE)) }),
+        fc.record({ atomic: fc.constant(false), ops: fc.array(allOps(parts)) }),
+        fc.record({ atomic: fc.constant(true), ops: fc.array(keyOps(parts)) }),
       ),
       more: fc.record({ fence, access }, { requiredKeys: [] }),
     })
@@ -193,7 +192,8 @@ test('commands with a single invalid field are rejected as malformed', () => {
     [3],
     [3, -1],
     [3, 1.5],
-    [3, 1, 1],
+    [3, 1, 0],
+    [3, 1, 1, 1],
     [4, '1'],
     [4, 2 ** 53],
     batch([1, -1]),

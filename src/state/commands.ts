@@ -1,10 +1,9 @@
 import { packer } from '../base/packer.ts';
-import { RELEASE, supports, type Feature } from '../common/releases.ts';
+import { RELEASE, supports } from '../common/releases.ts';
 import type { ClockReading, Outage } from '../common/state-machine.ts';
 import { BACKUP_TOPICS, NOTE_CHARS_MAX, type BackupNote } from '../api/backup-notes.ts';
 import { RESTORE_NOTE_BYTES_MAX, RESTORE_STEPS, type RestorePreparation } from '../api/restore-status.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from '../api/fields.ts';
-import { keyBytesCeilingAt, longestKeyOf } from './format/key-sizes.ts';
 import { decodeOp, encodeOp } from '../api/op-codec.ts';
 import { tooNew } from '../api/operations.ts';
 import { isKeyOp, type BatchCommand, type Op } from '../api/ops.ts';
@@ -13,7 +12,7 @@ import { decodePlainBatch, encodePlainBatch, isPlainBatch } from './format/plain
 /** The user id of the servers themselves. */
 export const SERVER = 1;
 
-/** A command that affects the whole store and needs management permission. Available from release 2. */
+/** A command that affects the whole store and needs management permission. */
 interface Managing {
   /** The version of users and roles at which the sender was authorized. Absent if there have never been any. */
   readonly access?: number;
@@ -38,9 +37,9 @@ type RestoreStep =
       readonly version: number;
       /** The log time that the expiry times in the backup are relative to. */
       readonly logTimeMs: number;
-      /** The wall-clock time at `logTimeMs`, from which the TTLs of Redis keys continue to run. From release 4. */
+      /** The wall-clock time at `logTimeMs`, from which the TTLs of Redis keys continue to run. */
       readonly takenAtMs?: number;
-      /** The id of the backup's cluster. It needs `takenAtMs`. From release 5. */
+      /** The id of the backup's cluster. It needs `takenAtMs`. */
       readonly source?: string;
     }
   /** Carries one block (backup-block.ts). Blocks are numbered from 0. */
@@ -64,11 +63,11 @@ export interface ArchiveProgress {
 
 export type ManagingCommand =
   | RestoreCommand
-  /** Records that a complete backup was taken at this wall-clock time. `everyMs`, from release 4, is the interval of its schedule. */
+  /** Records that a complete backup was taken at this wall-clock time. `everyMs` is the interval of its schedule. */
   | (Managing & { readonly command: 'note-backup'; readonly takenAtMs: number; readonly everyMs?: number })
-  /** Records the progress of a continuous backup. From release 4. */
+  /** Records the progress of a continuous backup. */
   | (Managing & ArchiveProgress & { readonly command: 'note-archive' })
-  /** Its text is a byte string. From release 5. */
+  /** Its text is a byte string. */
   | (Managing & BackupNote & { readonly command: 'note-backups' })
   /**
    * Makes new versions continue above `above`, if they do not already, before keys from another cluster are imported.
@@ -86,7 +85,7 @@ export type Command =
    * user who uses it.
    */
   | { readonly command: 'register'; readonly sparedMs?: number; readonly user?: number }
-  /** Prevents an idle session from expiring. `lowest`, from release 5, acknowledges replies like that of a batch. */
+  /** Prevents an idle session from expiring. `lowest` acknowledges replies like that of a batch. */
   | {
       readonly command: 'keep-alive';
       readonly session: number;
@@ -94,34 +93,34 @@ export type Command =
       readonly lowest?: number;
     }
   | { readonly command: 'end-session'; readonly session: number; readonly user?: number }
-  /** Extends the leases that clients could not renew during an outage. From release 3. */
+  /** Extends the leases that clients could not renew during an outage. */
   | ({ readonly command: 'resume' } & Outage)
-  /** Sets the cluster's wall clock. From release 4. */
+  /** Sets the cluster's wall clock. */
   | ({ readonly command: 'clock' } & ClockReading)
-  /** Records the memory that a member has for one request, or removes the member if `bytes` is 0. From release 5. */
+  /** Records the memory that a member has for one request, or removes the member if `bytes` is 0. */
   | { readonly command: 'note-memory'; readonly server: number; readonly bytes: number }
-  /** Records that the tokens with these ids are in use at the entry's timestamp. From release 5. */
+  /** Records that the tokens with these ids are in use at the entry's timestamp. */
   | { readonly command: 'note-token-use'; readonly tokens: readonly string[] }
   /** Removes whatever has expired by the entry's timestamp. */
   | {
       readonly command: 'expire';
       /**
-       * False if the leader's storage is not ready for long scans, which then wait for a later command. From release 2.
+       * False if the leader's storage is not ready for long scans, which then wait for a later command.
        */
       readonly scans?: false;
-      /** Discards the history before this version. From release 2. */
+      /** Discards the history before this version. */
       readonly oldest?: number;
-      /** Discards the history of Redis keys before this version. From release 4. */
+      /** Discards the history of Redis keys before this version. */
       readonly oldestRedis?: number;
-      /** Starts or stops refusing the writes that add data. From release 4. */
+      /** Starts or stops refusing the writes that add data. */
       readonly isNearlyFull?: boolean;
-      /** Lowers the number of records that the purge after a flush examines. From release 2. */
+      /** Lowers the number of records that the purge after a flush examines. */
       readonly purges?: number;
-      /** The keys to evict. From release 5. */
+      /** The keys to evict. */
       readonly victims?: readonly Victim[];
-      /** Limits what the Redis requests of one entry change, or lifts the limit with 0. From release 6. */
+      /** Limits what the Redis requests of one entry change, or lifts the limit with 0. */
       readonly changeBytesMax?: number;
-      /** Sets `Quotas.diskLimit`. From release 6. */
+      /** Sets `Quotas.diskLimit`. */
       readonly diskLimit?: number;
     };
 
@@ -242,7 +241,7 @@ const encodeManaging = ({ access }: Managing, ...fields: readonly unknown[]): Ui
 
 const EXPIRE_DEFAULTS = [true, null, null, null, null, null, null, null];
 
-/** Omits the trailing fields that have their default values, so that releases without those fields can decode the command. */
+/** Omits the trailing fields that have their default values, because the decoder rejects them. */
 function expireFields({
   scans,
   oldest,
@@ -281,11 +280,11 @@ function encodeBatch({
 
 /**
  * Returns null if the bytes are not a valid command. Its values are views of `bytes`, so copy any that are
- * kept. A command with an operation newer than the cluster version is invalid, as it is to servers of that
+ * kept. A command that is newer than the cluster version is invalid, as it is to servers of that
  * release.
  */
 export function decodeCommand(bytes: Uint8Array, clusterRelease = RELEASE): Command | null {
-  if (isPlainBatch(bytes)) return known(decodePlainBatch(bytes), clusterRelease);
+  if (isPlainBatch(bytes)) return decodePlainBatch(bytes);
   let fields: unknown;
   try {
     fields = packer.unpack(bytes);
@@ -294,74 +293,12 @@ export function decodeCommand(bytes: Uint8Array, clusterRelease = RELEASE): Comm
     return null;
   }
   const command = Array.isArray(fields) ? parseCommand(fields) : null;
-  return command?.command === 'batch' && tooNew(command.ops, clusterRelease) !== null
-    ? null
-    : known(command, clusterRelease);
+  return command === null || isKnownAt(clusterRelease, command) ? command : null;
 }
 
-const newFields = ['access', 'user', 'scans', 'oldest', 'purges'];
-
-const newInRelease2: ReadonlySet<Command['command']> = new Set([
-  'restore-begin',
-  'restore-block',
-  'restore-end',
-  'restore-drop',
-  'note-backup',
-  'raise-versions',
-  'compact',
-]);
-
-/** The features that added commands or fields, and how to recognize a command that needs each. */
-const GATES: readonly (readonly [Feature, (it: Command) => boolean])[] = [
-  ['extendedCommands', (it) => newFields.some((name) => name in it) || newInRelease2.has(it.command)],
-  ['resumeCommand', (it) => it.command === 'resume'],
-  ['historyShares', (it) => 'oldestRedis' in it],
-  ['spaceReserve', (it) => 'isNearlyFull' in it],
-  ['backupSchedules', (it) => it.command === 'note-backup' && it.everyMs !== undefined],
-  ['continuousBackups', (it) => it.command === 'note-archive'],
-  [
-    'clusterClock',
-    (it) => it.command === 'clock' || (it.command === 'restore-begin' && it.takenAtMs !== undefined),
-  ],
-  ['boundedReplies', (it) => (it.command === 'batch' ? it.isServer === true : 'lowest' in it)],
-  ['eviction', (it) => 'victims' in it],
-  ['changeLimit', (it) => 'changeBytesMax' in it],
-  ['diskEviction', (it) => 'diskLimit' in it],
-  ['requestMemory', (it) => it.command === 'note-memory'],
-  ['replacingRestores', (it) => it.command === 'restore-prepare'],
-  ['tokenDetails', (it) => it.command === 'note-token-use'],
-  [
-    'backupNotes',
-    (it) => it.command === 'note-backups' || (it.command === 'restore-begin' && 'source' in it),
-  ],
-];
-
-/** Rejects commands that are newer than the cluster version. */
-function known(decoded: Command | null, clusterRelease: number): Command | null {
-  const command =
-    !supports(clusterRelease, 'longKeys') && decoded?.command === 'batch'
-      ? asInRelease(decoded, clusterRelease)
-      : decoded;
-  if (command === null || clusterRelease >= RELEASE) return command;
-  for (const [feature, isNeededBy] of GATES)
-    if (!supports(clusterRelease, feature) && isNeededBy(command)) return null;
-  return command;
-}
-
-/** Returns the batch as release 2 or 3 decodes it: a newer transaction is invalid, and a long key elsewhere invalidates the batch. */
-function asInRelease(batch: BatchCommand, release: number): BatchCommand | null {
-  const ceiling = keyBytesCeilingAt(release);
-  const mayOmit = supports(release, 'extendedOperations');
-  const isNewer = (op: Op): boolean =>
-    longestKeyOf(op) > ceiling ||
-    (!mayOmit && op.op === 'transaction' && op.transaction?.omitsLarge === true);
-  if ((batch.fence?.lock.length ?? 0) > ceiling) return null;
-  if (!batch.ops.some(isNewer)) return batch;
-  if (batch.ops.filter(isNewer).some(isKeyOp)) return null;
-  return {
-    ...batch,
-    ops: batch.ops.map((op) => (isNewer(op) ? { op: 'transaction', transaction: null } : op)),
-  };
+function isKnownAt(release: number, command: Command): boolean {
+  if (command.command === 'batch') return tooNew(command.ops, release) === null;
+  return command.command !== 'restore-prepare' || supports(release, 'replacingRestores');
 }
 
 function parseCommand(fields: readonly unknown[]): Command | null {
@@ -531,7 +468,6 @@ function parseNote(index: unknown, number: unknown, text: unknown): ManagingComm
   return { command: 'note-backups', topic, number, text: Buffer.from(text).toString('latin1') };
 }
 
-/** Parses a `register` command. In older logs it has no fields, because only expired sessions could be evicted then. */
 function parseRegister(fields: readonly unknown[]): Command | null {
   const [, sparedMs, user] = fields;
   if (fields.length === 1) return { command: 'register' };

@@ -13,12 +13,9 @@ export interface KvOptions {
   readonly sessionTtlMs: number;
   /** How far a request number may be above the lowest unanswered number of its session. */
   readonly sessionRepliesMax: number;
-  /**
-   * The total size of the values that one batch returns, though a single value may be larger. Before release 5, a session whose
-   * recorded replies reach this size executes only its lowest unanswered request.
-   */
+  /** The total size of the values that one batch returns, though a single value may be larger. */
   readonly sessionReplyBytesMax: number;
-  /** The space for the small, medium and large replies of all sessions (`sessions/reply-pools.ts`). From release 5. */
+  /** The space for the small, medium and large replies of all sessions (`sessions/reply-pools.ts`). */
   readonly replyPoolBytes: readonly [number, number, number];
   /** The size of the largest small and the largest medium reply. */
   readonly pooledReplyBytesMax: readonly [number, number];
@@ -33,6 +30,7 @@ export interface KvOptions {
    * entry share a second budget of the same size, and no single one may exceed it.
    */
   readonly rewrittenBytesMax: number;
+  /** The size of the most recent changes that the history keeps for watches, even after a compaction. */
   readonly changeLogBytesMax: number;
   /**
    * The maximum number of keys and leases, and bytes of records, that one expire command removes, so that no
@@ -43,16 +41,16 @@ export interface KvOptions {
   readonly expiredBytesMax: number;
   /**
    * The maximum number of keys, and bytes of records, that the deletion of a range, the end of a lease or an expiry removes
-   * at once. With more, the keys are hidden and removed later. From release 3.
+   * at once. With more, the keys are hidden and removed later.
    */
   readonly eagerKeysMax: number;
   readonly eagerBytesMax: number;
   /** The maximum number of records and bytes that one expire command examines when purging flushed or deleted records. */
   readonly purgedRecordsMax: number;
   readonly purgedBytesMax: number;
-  /** Writes wait while eviction is behind by this much, or by an eighth of the limit if that is more. From release 5. */
+  /** Writes wait while eviction is behind by this much, or by an eighth of the limit if that is more. */
   readonly evictionHeadroom: Usage;
-  /** The memory that the changed pages of a Redis request take before they are spilled (`redis/working-set.ts`), unless its memory limit is low. From release 4. */
+  /** The memory that the changed pages of a Redis request take before they are spilled (`redis/working-set.ts`), unless its memory limit is low. */
   readonly workingSetBytes: number;
   /** The memory that this server reports for one request, or 0 to report none. This may differ between servers. */
   readonly requestMemoryBytes: number;
@@ -62,7 +60,7 @@ export interface KvOptions {
   readonly separatedBytesMin: number;
   readonly valueFileBytesMin: number;
   /**
-   * Whether Redis requests use caches and fast paths. From release 4 they affect no result, so this may differ between servers, and
+   * Whether Redis requests use caches and fast paths. They affect no result, so this may differ between servers, and
    * tests turn it off to check that.
    */
   readonly hasRedisShortcuts: boolean;

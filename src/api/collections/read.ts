@@ -17,7 +17,6 @@
  * An entry can stay pending after its deletion, but only an existing entry can be made pending. Such an entry therefore appears
  * without fields, and a later "deleted" or "trim" row removes it.
  */
-import { hasCode } from '../../common/errors.ts';
 import {
   call,
   ReplyError,
@@ -179,7 +178,7 @@ export async function withExpiryTimes(
     ['HPEXPIRETIME', name, 'FIELDS', String(rows.length)].concat(rows.map(([field = '']) => field)),
   );
   const replies = await send(database, commands).catch((error: unknown) => {
-    if (hasCode(error, 'UNSUPPORTED_VERSION') || isUnknownCommand(error)) return null;
+    if (isUnknownCommand(error)) return null;
     throw error;
   });
   if (replies === null || isUnknownCommand(replies[0])) return null;

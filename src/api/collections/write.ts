@@ -113,7 +113,7 @@ export function partialName(name: string): string {
   partialPrefix ??= Array.from(crypto.getRandomValues(new Uint32Array(2)), (number) =>
     number.toString(36),
   ).join('');
-  return `${name.slice(0, limits.keyBytesCeilingOfRelease3 - 64)}:kvraft-partial:${partialPrefix}${partialCount++}`;
+  return `${name.slice(0, limits.keyBytesCeiling - 64)}:kvraft-partial:${partialPrefix}${partialCount++}`;
 }
 
 /** Builds the collection under a temporary key and then renames it, so that clients see all of it or nothing. */

@@ -45,8 +45,8 @@ export interface LargeKey extends UsageName {
  */
 export interface KeyUsage {
   readonly answeredBy: number;
-  /** True if that server could not confirm that it has the latest writes, as with a full disk. Absent before version 0.6.0. */
-  readonly isStale?: boolean;
+  /** True if that server could not confirm that it has the latest writes, as with a full disk. */
+  readonly isStale: boolean;
   /** When the scan ended, in milliseconds since the Unix epoch. */
   readonly at: number;
   readonly prefix: UsageName;

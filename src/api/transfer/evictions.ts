@@ -38,10 +38,7 @@ export const evictionsFor = ({ keys, bytes, eviction }: Quota, added: Amount): n
 export async function evictingQuotas(store: KeyStore): Promise<readonly Quota[]> {
   const quotas = await store.quotas().catch((error: unknown) => {
     // A full restore refuses this request until it is complete, and can then have replaced the users.
-    if (
-      (['UNSUPPORTED_VERSION', 'RESTORING', 'UNAUTHENTICATED'] as const).some((code) => hasCode(error, code))
-    )
-      return [];
+    if ((['RESTORING', 'UNAUTHENTICATED'] as const).some((code) => hasCode(error, code))) return [];
     throw error;
   });
   return quotas.filter(({ eviction }) => eviction !== undefined);

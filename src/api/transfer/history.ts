@@ -58,7 +58,6 @@ export async function lossOf({ send, database, name }: Source): Promise<string |
   } catch (error) {
     if (!(error instanceof KvraftError)) throw error;
     if (error.code === 'WRONG_TYPE') return error.message.replace(/^WRONGTYPE /, '');
-    if (error.code === 'UNSUPPORTED_VERSION') return 'the history keeps no elements before cluster version 4';
     throw error;
   }
 }

@@ -6,9 +6,7 @@ import { accessFailure } from './access-changes.ts';
 test('a change that is not applied names the version that it needs, unless it can remove the last administrator', () => {
   const grants = { read: [], write: [], manage: [], backup: true } as const;
   const cases: [AccessChange, RegExp][] = [
-    [{ action: 'set-quota', prefix: '', history: true }, /history off or on requires version 0\.6\.0/],
-    [{ action: 'set-quota', prefix: '', keys: 1, evict: 'allkeys-lru' }, /eviction requires version 0\.5\.0/],
-    [{ action: 'set-settings', settings: { redisIdleMsMax: 1_000 } }, /setting requires version 0\.5\.0/],
+    [{ action: 'set-settings', settings: { redisRdbVersion: 9 } }, /setting requires version 0\.7\.0/],
     [{ action: 'set-role', role: 'r', grants }, /no administrator/],
     [{ action: 'remove-user', user: 'u' }, /no administrator/],
   ];

@@ -2,7 +2,7 @@
 import { defined } from '../../base/defined.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { releaseOf, versionFor } from '../../common/releases.ts';
+import { OLDEST_RELEASE, versionFor } from '../../common/releases.ts';
 import {
   capacityError,
   isAccessName,
@@ -13,8 +13,8 @@ import {
   type QuotaLimits,
 } from '../access-change.ts';
 import { EVICTION_POLICIES, isEvictionPolicy } from '../eviction-policies.ts';
-import { needOfChange } from '../operations.ts';
 import type { OpStatus } from '../replies.ts';
+import { releaseOfChanges } from '../settings.ts';
 
 const quoted = (name: unknown): string => JSON.stringify(name);
 
@@ -112,16 +112,12 @@ const databasesInUse = (): KvraftError =>
       'prefix of existing keys, such as redis/16/. Move or delete those keys, and try again once they have been removed',
   );
 
-/** An older server does not apply a change that it cannot decode. For a role, the same status has a more likely reason. */
+/** An older server does not apply a change that it cannot decode. */
 function notApplied(change: AccessChange): KvraftError {
-  const need = change.action === 'set-role' ? null : needOfChange(change);
-  if (need !== null) return serversTooOld(need.name, need.release);
-  const otherwise =
-    change.action === 'set-role' && (change.grants.allow ?? change.grants.rules) !== undefined
-      ? `; or the servers are older than ${versionFor(releaseOf('allowedCommands'))}, and support neither allowed commands nor rules`
-      : '';
+  const release = change.action === 'set-settings' ? releaseOfChanges(change.settings) : OLDEST_RELEASE;
+  if (release > OLDEST_RELEASE) return serversTooOld('changing this replicated setting', release);
   return invalid(
-    `this change would leave no administrator: first give a user the admin role, or another role that can manage all keys${otherwise}`,
+    'this change would leave no administrator: first give a user the admin role, or another role that can manage all keys',
   );
 }
 

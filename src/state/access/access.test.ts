@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RELEASE } from '../../common/releases.ts';
-import { encodeCommand, SERVER } from '../commands.ts';
+import { SERVER } from '../commands.ts';
 import { checkSaved, expire, open, register, run, set, type Opened } from '#test/support/state/kv.js';
 import type { BatchCommand, Op } from '../../api/ops.ts';
 import type { OpResult, Reply } from '../../api/replies.ts';
@@ -173,19 +173,6 @@ test('a session can be used only by its owner', () => {
     run(bench.opened.machine, { command: 'keep-alive', session, user: 20 }, 1).status,
     'kept-alive',
   );
-});
-
-test('a release 1 cluster rejects commands that refer to users', () => {
-  const { machine } = open();
-  const batch = { command: 'batch', session: 1, number: 1, lowest: 1, atomic: false } as const;
-  const access = { user: 0, version: 1 };
-  for (const command of [
-    { ...batch, ops: [set('a', '1')], access },
-    { ...batch, ops: [{ op: 'flush' } as const], access },
-    { command: 'register', user: 16 } as const,
-  ]) {
-    assert.deepEqual(machine.apply(encodeCommand(command), 1), { status: 'malformed' });
-  }
 });
 
 test('a write executed before authentication was enabled is not reported as unexecuted when it is retried', () => {

@@ -1,6 +1,5 @@
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { limits } from '../../common/limits.ts';
-import { RELEASE, supports } from '../../common/releases.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { isUint } from '../../api/fields.ts';
 import { namespaces } from '../format/namespaces.ts';
@@ -14,10 +13,7 @@ import {
   isPasswordHash,
   isTokenId,
   isTokenLabel,
-  type Grants,
-  type UserChange,
 } from '../../api/access-change.ts';
-import { needOfChange } from '../../api/operations.ts';
 import { SETTINGS_KEY, type User } from './access.ts';
 
 const isToken = hasFields({
@@ -28,14 +24,6 @@ const isToken = hasFields({
   createdAtMs: isOptional(isUint),
   usedAtMs: isOptional(isUint),
 });
-
-const hasTokenDetails = ({ tokens }: User): boolean =>
-  Object.values(tokens).some(
-    ({ label, createdAtMs, usedAtMs }) => (label ?? createdAtMs ?? usedAtMs) !== undefined,
-  );
-
-const isSupported = (change: UserChange, release: number): boolean =>
-  (needOfChange(change)?.release ?? release) <= release;
 
 const isSettings = hasFields({
   on: (value) => typeof value === 'boolean',
@@ -55,10 +43,10 @@ const isUser = hasFields({
 });
 
 /**
- * Checks that the bytes are a user, a role or the settings as `Access` stores them at this release. A restored backup is
+ * Checks that the bytes are a user, a role or the settings as `Access` stores them. A restored backup is
  * untrusted input.
  */
-export function isSavedAccess(key: StateKey, bytes: Uint8Array, release = RELEASE): boolean {
+export function isSavedAccess(key: StateKey, bytes: Uint8Array): boolean {
   let value: unknown;
   try {
     value = JSON.parse(Buffer.from(bytes).toString('utf8'));
@@ -66,17 +54,8 @@ export function isSavedAccess(key: StateKey, bytes: Uint8Array, release = RELEAS
     return false;
   }
   if (key === SETTINGS_KEY) return isSettings(value);
-  const name = decodeUtf8(key.slice(1));
-  if (!isAccessName(name)) return false;
-  if (!key.startsWith(namespaces.role))
-    return (
-      key.startsWith(namespaces.user) &&
-      isUser(value) &&
-      isSupported({ action: 'set-user', user: name, password: (value as User).password }, release) &&
-      (supports(release, 'aclRules') || (value as User).isOff === undefined) &&
-      (supports(release, 'tokenDetails') || !hasTokenDetails(value as User))
-    );
-  return isGrants(value) && isSupported({ action: 'set-role', role: name, grants: value as Grants }, release);
+  if (!isAccessName(decodeUtf8(key.slice(1)))) return false;
+  return key.startsWith(namespaces.role) ? isGrants(value) : key.startsWith(namespaces.user) && isUser(value);
 }
 
 /** The ids of the tokens in an entry that `isSavedAccess` has accepted. */

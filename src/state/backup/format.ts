@@ -53,7 +53,7 @@ export interface BackupHead {
   readonly version: number;
   /** The log time to which the expiry times of keys refer. */
   readonly logTimeMs: number;
-  /** The cluster's wall-clock time at `logTimeMs`. Absent before release 4. */
+  /** The cluster's wall-clock time at `logTimeMs`. Absent if its clock had not been set, as before release 4. */
   readonly wallTimeMs?: number | undefined;
   /** For a state of a continuous backup: the highest version of any state in it, which a restore must not assign again. */
   readonly highestVersion?: number;

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeAccessChange, type AccessChange, type QuotaChange } from '../../api/access-change.ts';
+import { limits } from '../../common/limits.ts';
 import { RELEASE } from '../../common/releases.ts';
 import { AWAITING_RESTORE } from '../access/access.ts';
 import { encodeBlock } from './backup-block.ts';
@@ -8,18 +9,13 @@ import { StateBackup } from './backup.ts';
 import { heldAt } from '#test/support/state/backup/backup.js';
 import type { ManagingCommand } from '../commands.ts';
 import { checkSaved, Client, expire, open, run, set, textOf, type Opened } from '#test/support/state/kv.js';
+import { recordOfRelease1 } from '#test/support/state/release-1.js';
 import type { KvStateMachine } from '../machine/machine.ts';
 import { encodeRecord } from '../format/records.ts';
 import type { Reply } from '../../api/replies.ts';
 
 const BACKUP = 'ab'.repeat(16);
 const FAR = 2 ** 40;
-
-const release2 = (): Opened => {
-  const opened = open();
-  opened.machine.upgrade(2, 0);
-  return opened;
-};
 
 /** Runs a management command, authorized at the current access version. */
 const manage = (machine: KvStateMachine, command: ManagingCommand, stampMs: number): Reply => {
@@ -47,7 +43,7 @@ function blocksOf(opened: Opened, stampMs: number): Uint8Array[] {
 }
 
 test('restored keys keep their values, versions and remaining TTLs', () => {
-  const source = release2();
+  const source = open();
   const writer = new Client(source.machine);
   writer.batch(1_000, [
     set('a', '1', { flags: 7 }),
@@ -56,7 +52,7 @@ test('restored keys keep their values, versions and remaining TTLs', () => {
   ]);
   const blocks = blocksOf(source, 1_100);
 
-  const target = release2();
+  const target = open();
   const { machine } = target;
   assert.deepEqual(begin(machine, 50, 1, BACKUP, 1_100), { status: 'restoring', next: 0, isOver: false });
   for (const [i, bytes] of blocks.entries()) block(machine, 60, i, bytes);
@@ -76,11 +72,11 @@ test('restored keys keep their values, versions and remaining TTLs', () => {
 });
 
 test('during a restore, writes are rejected and blocks are accepted only once and in order', () => {
-  const source = release2();
+  const source = open();
   new Client(source.machine).batch(0, [set('a', '1'), set('b', '2'), set('c', '3')]);
   const [a, b, c] = blocksOf(source, 0) as [Uint8Array, Uint8Array, Uint8Array];
 
-  const target = release2();
+  const target = open();
   const { machine } = target;
   const session = new Client(machine).session;
   const write = (): Reply => {
@@ -118,7 +114,7 @@ test('during a restore, writes are rejected and blocks are accepted only once an
 });
 
 test('a duplicate begin command that arrives after the end does not start another restore', () => {
-  const { machine } = release2();
+  const { machine } = open();
   begin(machine, 0, 9);
   end(machine, 0, 0);
   assert.deepEqual(begin(machine, 0, 9), { status: 'restoring', next: 0, isOver: true });
@@ -126,10 +122,10 @@ test('a duplicate begin command that arrives after the end does not start anothe
 });
 
 test('the same backup can be restored again after all keys were deleted', () => {
-  const source = release2();
+  const source = open();
   new Client(source.machine).batch(0, [set('a', '1')]);
   const [a] = blocksOf(source, 0) as [Uint8Array];
-  const target = release2();
+  const target = open();
   const { machine } = target;
   for (const attempt of [1, 2, 3]) {
     assert.deepEqual(begin(machine, attempt, attempt), { status: 'restoring', next: 0, isOver: false });
@@ -144,10 +140,10 @@ test('the same backup can be restored again after all keys were deleted', () => 
 });
 
 test('an aborted restore leaves no keys, and cannot be completed afterwards', () => {
-  const source = release2();
+  const source = open();
   new Client(source.machine).batch(0, [set('a', '1')]);
   const [a] = blocksOf(source, 0) as [Uint8Array];
-  const target = release2();
+  const target = open();
   const { machine } = target;
   begin(machine, 0);
   block(machine, 0, 0, a);
@@ -162,12 +158,12 @@ test('an aborted restore leaves no keys, and cannot be completed afterwards', ()
 });
 
 test('a restored lock has no holder: its old token is invalid, and it expires when its lease would have', () => {
-  const source = release2();
+  const source = open();
   const holder = new Client(source.machine);
   const { lease = 0 } = holder.do(0, { op: 'lease-grant', ttlMs: 1_000 });
   const token = holder.do(0, set('lock', 'me', { lease })).version;
   const [lock] = blocksOf(source, 400) as [Uint8Array];
-  const target = release2();
+  const target = open();
   const { machine } = target;
   begin(machine, 0, 1, BACKUP, 400);
   block(machine, 0, 0, lock);
@@ -195,10 +191,10 @@ function change(machine: KvStateMachine, stampMs: number, ...changes: readonly A
 }
 
 test('users and roles are restored, and authentication is enabled only when the restore completes', () => {
-  const source = release2();
+  const source = open();
   change(source.machine, 100, ada, role, token, { action: 'switch', on: true });
   const blocks = blocksOf(source, 600);
-  const target = release2();
+  const target = open();
   const { machine } = target;
   begin(machine, 0, 1, BACKUP, 600);
   for (const [i, bytes] of blocks.entries()) {
@@ -216,10 +212,10 @@ test('users and roles are restored, and authentication is enabled only when the 
 });
 
 test('a restore keeps the existing users of a cluster, and an aborted restore removes the restored ones', () => {
-  const source = release2();
+  const source = open();
   change(source.machine, 0, ada, role);
   const blocks = blocksOf(source, 0);
-  const target = release2();
+  const target = open();
   change(target.machine, 0, { ...ada, user: 'grace' });
   begin(target.machine, 0);
   for (const [i, bytes] of blocks.entries()) block(target.machine, 0, i, bytes);
@@ -227,7 +223,7 @@ test('a restore keeps the existing users of a cluster, and an aborted restore re
   assert.deepEqual([...target.machine.access.users.keys()], ['grace']);
   checkSaved(target);
 
-  const empty = release2();
+  const empty = open();
   begin(empty.machine, 0);
   for (const [i, bytes] of blocks.entries()) block(empty.machine, 0, i, bytes);
   run(empty.machine, { command: 'restore-drop' }, 0);
@@ -242,10 +238,10 @@ test('a restore replaces users only if they stand in for those of the backup, in
   source.machine.upgrade(RELEASE, 0);
   change(source.machine, 0, ada, role, token, on);
   const blocks = blocksOf(source, 0);
-  const usersAfter = (release: number, changes: readonly AccessChange[], hadKey = false): string => {
+  const usersAfter = (changes: readonly AccessChange[], hadKey = false): string => {
     const target = open();
     const { machine } = target;
-    machine.upgrade(release, 0);
+    machine.upgrade(RELEASE, 0);
     if (hadKey) new Client(machine).batch(0, [set('a', '1'), { op: 'delete', key: 'a', version: 0 }]);
     change(machine, 0, role, { ...ada, user: 'grace' }, ...changes, on);
     begin(machine, 0);
@@ -258,15 +254,14 @@ test('a restore replaces users only if they stand in for those of the backup, in
     return [...machine.access.users.keys()].join();
   };
   const shared = { ...token, user: 'grace' };
-  assert.equal(usersAfter(RELEASE, [marker]), 'ada');
-  assert.equal(usersAfter(RELEASE, [shared]), 'ada');
-  assert.equal(usersAfter(RELEASE, []), 'grace', 'another cluster');
-  assert.equal(usersAfter(RELEASE, [shared], true), 'grace', 'the same cluster, after its keys were deleted');
-  assert.equal(usersAfter(4, [shared]), 'grace', 'the log of release 4');
+  assert.equal(usersAfter([marker]), 'ada');
+  assert.equal(usersAfter([shared]), 'ada');
+  assert.equal(usersAfter([]), 'grace', 'another cluster');
+  assert.equal(usersAfter([shared], true), 'grace', 'the same cluster, after its keys were deleted');
 });
 
 test('watches from before a restore are notified and find their versions compacted', () => {
-  const { machine } = release2();
+  const { machine } = open();
   new Client(machine).batch(0, [set('a', '1'), { op: 'flush' }]);
   expire(machine, 100);
   let reported = 0;
@@ -279,8 +274,8 @@ test('watches from before a restore are notified and find their versions compact
 });
 
 test('restored release 1 records get a history', () => {
-  const record = encodeRecord({ version: 5, flags: 0, expiresAtMs: 0, lease: 0, value: Buffer.from('1') });
-  const target = release2();
+  const record = recordOfRelease1(5, '1');
+  const target = open();
   begin(target.machine, 0);
   block(target.machine, 0, 0, encodeBlock([['ka', record]]));
   end(target.machine, 0, 1);
@@ -290,7 +285,7 @@ test('restored release 1 records get a history', () => {
 
 test('quotas are restored and count the restored keys, unless the cluster has its own', () => {
   const change = (quota: QuotaChange) => ({ op: 'access', change: quota }) as const;
-  const source = release2();
+  const source = open();
   const ops = [
     change({ action: 'set-quota', prefix: 'a', keys: 3, bytes: 99 }),
     set('a', '1'),
@@ -309,11 +304,11 @@ test('quotas are restored and count the restored keys, unless the cluster has it
     checkSaved(target);
     return [...machine.quotas].map(({ prefix, limits, used }) => [prefix, limits.keys, used]);
   };
-  assert.deepEqual(restored(release2()), [['a', 3, { keys: 2, bytes: 6 }]]);
-  const own = release2();
+  assert.deepEqual(restored(open()), [['a', 3, { keys: 2, bytes: 6 }]]);
+  const own = open();
   new Client(own.machine).batch(0, [change({ action: 'set-quota', prefix: 'b', keys: 9 })]);
   assert.deepEqual(restored(own), [['b', 9, { keys: 1, bytes: 2 }]]);
-  const dropped = release2();
+  const dropped = open();
   begin(dropped.machine, 0);
   for (const [i, bytes] of blocks.entries()) block(dropped.machine, 0, i, bytes);
   run(dropped.machine, { command: 'restore-drop' }, 0);
@@ -321,29 +316,23 @@ test('quotas are restored and count the restored keys, unless the cluster has it
   checkSaved(dropped);
 });
 
-test('a quota on all keys is backed up, and restored from release 3', () => {
-  const source = release2();
+test('a quota on all keys is backed up, and restored', () => {
+  const source = open();
   new Client(source.machine).batch(0, [
     { op: 'access', change: { action: 'set-quota', prefix: '', keys: 3 } },
   ]);
   const blocks = blocksOf(source, 0);
-  for (const [release, expected] of [
-    [2, []],
-    [3, [['', 3]]],
-  ] as const) {
-    const { machine } = release2();
-    machine.upgrade(release, 0);
-    begin(machine, 0);
-    for (const [i, bytes] of blocks.entries()) block(machine, 0, i, bytes);
-    assert.deepEqual(
-      [...machine.quotas].map(({ prefix, limits }) => [prefix, limits.keys]),
-      expected,
-    );
-  }
+  const { machine } = open();
+  begin(machine, 0);
+  for (const [i, bytes] of blocks.entries()) block(machine, 0, i, bytes);
+  assert.deepEqual(
+    [...machine.quotas].map(({ prefix, limits }) => [prefix, limits.keys]),
+    [['', 3]],
+  );
 });
 
 test('a malformed backup block changes nothing', () => {
-  const { machine } = release2();
+  const { machine } = open();
   begin(machine, 0);
   const good = encodeRecord({ version: 5, flags: 0, expiresAtMs: 0, lease: 0, value: Buffer.from('1') });
   const damaged = Buffer.from(good);
@@ -368,20 +357,41 @@ test('a malformed backup block changes nothing', () => {
     encodeBlock([['uada', Buffer.from('{}')]]),
     encodeBlock([['qa', encodeAccessChange({ action: 'set-quota', prefix: 'b', keys: 1 })]]),
     encodeBlock([['vaccess', Buffer.from('{"on":1}')]]),
-    encodeBlock([[`k${'x'.repeat(1_025)}`, good]]),
+    encodeBlock([[`k${'x'.repeat(limits.keyBytesCeiling + 1)}`, good]]),
   ])
     assert.deepEqual(block(machine, 0, 0, bytes), { status: 'malformed' });
   assert.equal(machine.stateHash(), before);
 });
 
-test('a release 1 cluster rejects restore and backup commands', () => {
+test('a restore accepts every kind of permission in a role', () => {
+  const none = { read: [], write: [], manage: [] };
+  const grants = {
+    ...none,
+    backup: true,
+    deny: ['flushall'],
+    allow: ['monitor'],
+    rename: [['keys', 'other']],
+  };
   const { machine } = open();
-  assert.deepEqual(begin(machine, 0), { status: 'malformed' });
-  assert.deepEqual(run(machine, { command: 'note-backup', takenAtMs: 1 }, 0), { status: 'malformed' });
+  begin(machine, 0);
+  block(machine, 0, 0, encodeBlock([['gsaver', Buffer.from(JSON.stringify(grants))]]));
+  assert.ok(machine.access.roles.has('saver'));
+});
+
+test('a restore accepts every form of passwords, but further hashes only with digests', () => {
+  const plain = { salt: 'c2FsdA==', hash: 'aGFzaA==', cost: [2, 1, 1] };
+  const others = [plain.hash];
+  const statuses = [{}, { input: 'none' }, { input: 'sha256', others }, { others }].map((fields) => {
+    const user = { id: 16, roles: [], password: { ...plain, ...fields }, tokens: {} };
+    const { machine } = open();
+    begin(machine, 0);
+    return block(machine, 0, 0, encodeBlock([['ua', Buffer.from(JSON.stringify(user))]])).status;
+  });
+  assert.deepEqual(statuses, ['restoring', 'restoring', 'restoring', 'malformed']);
 });
 
 test('the time of the newest backup is stored', () => {
-  const target = release2();
+  const target = open();
   const { machine, storage } = target;
   assert.equal(machine.lastBackupMs, null);
   for (const takenAtMs of [5, 9, 7]) run(machine, { command: 'note-backup', takenAtMs }, 0);
@@ -389,12 +399,10 @@ test('the time of the newest backup is stored', () => {
   assert.equal(open({}, storage).machine.lastBackupMs, 9);
 });
 
-test('the last scheduled backup is stored from release 4, until it is discontinued', () => {
+test('the last scheduled backup is stored until it is discontinued', () => {
   const scheduled = { command: 'note-backup', takenAtMs: 5, everyMs: 60 } as const;
-  const target = release2();
+  const target = open();
   const { machine, storage } = target;
-  assert.deepEqual(run(machine, scheduled, 0), { status: 'malformed' });
-  machine.upgrade(4, 0);
   run(machine, scheduled, 0);
   run(machine, { command: 'note-backup', takenAtMs: 9 }, 0);
   run(machine, { command: 'note-archive', index: 1, timeMs: 0 }, 0);
@@ -406,7 +414,7 @@ test('the last scheduled backup is stored from release 4, until it is discontinu
 });
 
 test('raise-versions continues above the given version, and restarts watches and the history', () => {
-  const opened = release2();
+  const opened = open();
   const { machine, storage } = opened;
   const client = new Client(machine);
   client.batch(1, [set('a', '1'), set('b', '2')]);
@@ -422,7 +430,7 @@ test('raise-versions continues above the given version, and restarts watches and
 });
 
 test('management commands authorized before an access change are rejected', () => {
-  const { machine } = release2();
+  const { machine } = open();
   const drop = { command: 'restore-drop' } as const;
   new Client(machine).do(0, {
     op: 'access',
@@ -441,7 +449,7 @@ test('management commands authorized before an access change are rejected', () =
 });
 
 test('the count of changes, from which rates are derived, does not follow a jump of the version', () => {
-  const { machine } = release2();
+  const { machine } = open();
   begin(machine, 0);
   end(machine, 0, 0);
   manage(machine, { command: 'raise-versions', above: 2 * FAR }, 0);

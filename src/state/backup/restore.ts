@@ -1,5 +1,3 @@
-import { tooNew } from '../../api/operations.ts';
-import { DEFAULT_DATABASES } from '../../api/collections/commands.ts';
 import { withNote, type BackupReport, type RestoreOrigin } from '../../api/backup-notes.ts';
 import type { RestorePreparation, RestoreStatus } from '../../api/restore-status.ts';
 import { KvraftError } from '../../common/errors.ts';
@@ -17,7 +15,6 @@ import {
   type BackupEntry,
 } from './backup-block.ts';
 import type { ArchiveProgress, ManagingCommand, RestoreCommand } from '../commands.ts';
-import { keyBytesCeilingAt } from '../format/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import type { Leases } from '../leases/leases.ts';
 import { namespaces } from '../format/namespaces.ts';
@@ -79,7 +76,7 @@ interface RestoreState {
   readonly next: number;
   /** How far this cluster's log time is ahead of the backup's. */
   readonly shiftMs: number;
-  /** The age of the backup, which counts against the TTLs of Redis keys. From release 4. */
+  /** The age of the backup, which counts against the TTLs of Redis keys. */
   readonly ageMs?: number;
   /** Whether users and roles are restored. A cluster that has its own keeps them. */
   readonly takesAccess: boolean;
@@ -87,7 +84,7 @@ interface RestoreState {
   readonly staged?: readonly (readonly [StateKey, string])[] | undefined;
   /** Whether quotas are restored. A cluster that has its own keeps them. */
   readonly takesQuotas: boolean;
-  /** Set if the store had no function libraries, so that an abort removes them all. From release 6. */
+  /** Set if the store had no function libraries, so that an abort removes them all. */
   readonly takesLibraries?: true;
   /** The access settings to apply when the restore completes, or null until their block arrives. */
   readonly access: AccessSettings | null;
@@ -364,11 +361,7 @@ export class Restore {
     // Cancel any delayed flush, which was meant for the previous keys.
     removal.flushAtMs = Infinity;
     const { replaces = false, note } = cleared ?? {};
-    const stages =
-      !replaces &&
-      supports(this.#parts.release(), 'replacedUsers') &&
-      !access.isEmpty &&
-      (keys.version === 0 || access.roles.has(AWAITING_RESTORE));
+    const stages = !replaces && !access.isEmpty && (keys.version === 0 || access.roles.has(AWAITING_RESTORE));
     keys.restart(version);
     if (redis.isOn) redis.turnOn(keys.state, []);
     raiseIds(version);
@@ -378,8 +371,7 @@ export class Restore {
     this.#metadata.value = {
       ...{ backup, attempt, next: 0, shiftMs: stampMs - logTimeMs, isOver: false },
       ...{ takesAccess: !replaces && access.isEmpty, takesQuotas: !replaces && quotas.isEmpty, access: null },
-      ...(supports(this.#parts.release(), 'functions') &&
-        redis.libraries.catalog.libraries.length === 0 && { takesLibraries: true }),
+      ...(redis.libraries.catalog.libraries.length === 0 && { takesLibraries: true }),
       ...(stages && { staged: [] }),
       ...(takenAtMs !== undefined && { ageMs: Math.max(0, nowMs - takenAtMs) }),
       ...(replaces && { replaces }),
@@ -485,40 +477,26 @@ export class Restore {
   }
 
   #isSound([key, record]: BackupEntry): boolean {
-    // Release 2 rejects the quota on the empty prefix.
-    if (key === namespaces.quota && !supports(this.#parts.release(), 'emptyPrefixQuota')) return false;
-    if (key.startsWith(namespaces.quota)) {
-      const quota = quotaOf(key, record);
-      if (quota?.action !== 'set-quota') return false;
-      return tooNew([{ op: 'access', change: quota }], this.#parts.release()) === null;
-    }
+    if (key.startsWith(namespaces.quota)) return quotaOf(key, record)?.action === 'set-quota';
     if (key === REPLICATED_SETTINGS_KEY) {
       const saved = savedSettings(record);
       return saved !== null && releaseOfChanges(saved) <= this.#parts.release();
     }
-    if (key.startsWith(LIBRARY_ROWS))
-      return supports(this.#parts.release(), 'functions') && decodeLibrary(key, record) !== null;
-    const hasFurther = supports(this.#parts.release(), 'databaseCount');
-    if (key === RESERVED_KEY) return hasFurther && decodeReserved(record) !== null;
-    if (key === SWITCHED_KEY)
-      return (
-        supports(this.#parts.release(), 'liveImport') &&
-        decodeSwitched(record)?.every((database) => hasFurther || database < DEFAULT_DATABASES) === true
-      );
-    const hasRedis = supports(this.#parts.release(), 'redis');
+    if (key.startsWith(LIBRARY_ROWS)) return decodeLibrary(key, record) !== null;
+    if (key === RESERVED_KEY) return decodeReserved(record) !== null;
+    if (key === SWITCHED_KEY) return decodeSwitched(record) !== null;
     if (key.startsWith(namespaces.page))
-      return hasRedis && key.length === PAGE_KEY_BYTES && isId(collectionOfPage(key)) && isWholePage(record);
-    if (!key.startsWith(namespaces.record)) return isSavedAccess(key, record, this.#parts.release());
-    if (isPagedString(record) && supports(this.#parts.release(), 'pagedStrings')) return false;
-    if (
-      hasExpiringFields(record) &&
-      !(supports(this.#parts.release(), 'fieldExpiry') && hasSoundFieldTimes(record))
-    )
-      return false;
-    if (collectionType(record) !== undefined && !(hasRedis && isId(collectionId(record)))) return false;
+      return (
+        key.length === PAGE_KEY_BYTES &&
+        isId(collectionOfPage(key)) &&
+        isWholePage(record)
+      );
+    if (!key.startsWith(namespaces.record)) return isSavedAccess(key, record);
+    if (isPagedString(record) || (hasExpiringFields(record) && !hasSoundFieldTimes(record))) return false;
+    if (collectionType(record) !== undefined && !isId(collectionId(record))) return false;
     return (
       key.length > 1 &&
-      key.length <= 1 + keyBytesCeilingAt(this.#parts.release()) &&
+      key.length <= 1 + limits.keyBytesCeiling &&
       isWhole(record) &&
       recordVersion(record) <= this.#parts.keys.version
     );

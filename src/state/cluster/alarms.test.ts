@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Alarm } from '../../api/access-change.ts';
-import { tooNew } from '../../api/operations.ts';
 import type { Op } from '../../api/ops.ts';
 import { limits } from '../../common/limits.ts';
 import { append, checkSaved, open, remove, set } from '#test/support/state/kv.js';
@@ -46,8 +45,7 @@ test('in every protocol, NOSPACE refuses new data and CORRUPT also refuses remov
   }
 });
 
-test('alarms are a bounded set that survives a restart, and need release 4', () => {
-  assert.equal(tooNew([alarm('NOSPACE')], 3)?.code, 'UNSUPPORTED_VERSION');
+test('alarms are a bounded set that survives a restart', () => {
   const redis = new Redis();
   for (let member = 0; member < limits.alarmsMax; member++) statusOf(redis, alarm('NOSPACE', true, member));
   const changes = [alarm('CORRUPT'), alarm('NOSPACE'), alarm('CORRUPT', false), alarm('NOSPACE', false)];

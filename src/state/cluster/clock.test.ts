@@ -180,23 +180,11 @@ test('a backup that is restored while the clock is behind keeps its TTLs through
   assert.equal(redis.call('pttl', 'a'), 5_000);
 });
 
-test('release 4 counts the correction of a slow start as downtime', () => {
-  const { machine } = new Redis({}, 4).opened;
-  setClock(machine, EPOCH_MS - HOUR_MS, 1, true);
-  setClock(machine, EPOCH_MS, 1, true);
-  assert.equal(machine.downtimeMs, HOUR_MS);
-});
-
-test('a capped expiry time stays at the cap when the clock moves forward, from release 5', () => {
-  for (const [release, excessMs] of [
-    [4, 101],
-    [RELEASE, 0],
-  ] as const) {
-    const redis = new Redis({}, release);
-    redis.call('set', 'key', 'x', 'ex', '9007199254740993');
-    setClock(redis.opened.machine, EPOCH_MS + 101, 1);
-    assert.equal(Number(redis.call('pexpiretime', 'key')), Number.MAX_SAFE_INTEGER + excessMs);
-  }
+test('a capped expiry time stays at the cap when the clock moves forward', () => {
+  const redis = new Redis();
+  redis.call('set', 'key', 'x', 'ex', '9007199254740993');
+  setClock(redis.opened.machine, EPOCH_MS + 101, 1);
+  assert.equal(Number(redis.call('pexpiretime', 'key')), Number.MAX_SAFE_INTEGER);
 });
 
 test('setting the clock back revives no key', () => {
@@ -211,15 +199,12 @@ test('setting the clock back revives no key', () => {
   assert.equal(machine.epochMs, EPOCH_MS);
 });
 
-test('Redis keys from release 3 count downtime after the upgrade', () => {
+test('Redis keys from before the first clock command count downtime after it', () => {
   const opened = open({ purgedRecordsMax: 2 });
   const { machine } = opened;
-  machine.upgrade(3, 0);
   const client = new Client(machine);
   for (const key of ['config', ...['a', 'b', 'c', 'd', 'e'].map((name) => `redis/0/${name}`)])
     client.do(1, put(key, 10_000));
-  assert.equal(setClock(machine, EPOCH_MS, 1).status, 'malformed');
-  machine.upgrade(RELEASE, 1);
   setClock(machine, EPOCH_MS, 1, true);
   expire(machine, 1);
   assert.equal(machine.keyCount, 6);

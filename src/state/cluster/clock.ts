@@ -49,8 +49,8 @@ const offsetsIn = (historyValue: Uint8Array): TimeOffsets =>
   savedOffsets({ get: () => (historyValue.length === 0 ? undefined : historyValue) });
 
 /**
- * The cluster's wall clock and its total downtime, both as offsets from log time. Only clock commands change them. From release 4;
- * see docs/adr/0041-one-clock.md.
+ * The cluster's wall clock and its total downtime, both as offsets from log time. Only clock commands change them.
+ * See docs/adr/0041-one-clock.md.
  */
 export class ClusterClock {
   readonly #storage: StateStorage;

@@ -1,4 +1,3 @@
-import { supports } from '../../common/releases.ts';
 import type { MemoryRecord } from '../../common/state-machine.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { encodeCommand } from '../commands.ts';
@@ -8,13 +7,11 @@ import type { StateHash } from '../format/state-hash.ts';
 /** The memory that each member has for one request, by server id. A member that is down keeps its entry. */
 export class MemberMemory implements MemoryRecord {
   readonly #stored: MetadataEntry<Readonly<Record<string, number>>>;
-  readonly #release: () => number;
   readonly #ownBytes: number;
 
   /** `ownBytes` is what this server reports, or 0 if it reports nothing. */
-  constructor(storage: StateStorage, hash: StateHash, release: () => number, ownBytes: number) {
+  constructor(storage: StateStorage, hash: StateHash, ownBytes: number) {
     this.#stored = new MetadataEntry(storage, hash, 'memberMemory');
-    this.#release = release;
     this.#ownBytes = ownBytes;
   }
 
@@ -35,8 +32,7 @@ export class MemberMemory implements MemoryRecord {
 
   reportCommand(server: number): Uint8Array | null {
     const bytes = this.#ownBytes;
-    if (!supports(this.#release(), 'requestMemory') || (this.#stored.value?.[server] ?? 0) === bytes)
-      return null;
+    if ((this.#stored.value?.[server] ?? 0) === bytes) return null;
     return encodeCommand({ command: 'note-memory', server, bytes });
   }
 

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { decodeAccessChange } from '../../api/access-change.ts';
-import { tooNew } from '../../api/operations.ts';
 import type { Op } from '../../api/ops.ts';
 import { DEFAULT_SETTINGS, SETTINGS, type SettingChanges } from '../../api/settings.ts';
 import { heldAt } from '#test/support/state/backup/backup.js';
@@ -71,8 +70,7 @@ test('a restore brings the settings of the backup, except those that the cluster
   checkSaved(target.opened);
 });
 
-test('a setting of the files needs release 5, and overrides the configured size of the history', () => {
-  assert.match(tooNew([opOf({ historyMsMax: 1_000 })], 4)?.message ?? '', /requires version 5/);
+test('a setting of the files overrides the configured size of the history', () => {
   const redis = new Redis();
   change(redis, { historyBytesMax: 32 * MIB });
   checkSaved(redis.opened);
@@ -87,8 +85,7 @@ test('a setting of the files needs release 5, and overrides the configured size 
   assert.equal(machine.historyBytesMax, 32 * MIB);
 });
 
-test('a change needs release 4, a known name and a value within its bounds', () => {
-  assert.equal(tooNew([opOf({})], 3)?.code, 'UNSUPPORTED_VERSION');
+test('a change needs a known name and a value within its bounds', () => {
   const decode = (settings: unknown): unknown =>
     decodeAccessChange(Buffer.from(JSON.stringify({ action: 'set-settings', settings })));
   for (const [name, { min, max }] of Object.entries(SETTINGS)) {

@@ -1,5 +1,4 @@
 /** The replicated settings (`api/settings.ts`) in the replicated state. Only those that an administrator has set are stored, as JSON. */
-import { supports } from '../../common/releases.ts';
 import {
   AUTOMATIC,
   DEFAULT_SETTINGS,
@@ -33,18 +32,16 @@ export class Settings {
   onChange: () => void = () => undefined;
   readonly memberMemory: MemberMemory;
   readonly #stored: MetadataEntry<ChosenSettings>;
-  readonly #release: () => number;
   #values = DEFAULT_SETTINGS;
 
-  constructor(storage: StateStorage, hash: StateHash, release: () => number, ownMemoryBytes: number) {
-    this.memberMemory = new MemberMemory(storage, hash, release, ownMemoryBytes);
+  constructor(storage: StateStorage, hash: StateHash, ownMemoryBytes: number) {
+    this.memberMemory = new MemberMemory(storage, hash, ownMemoryBytes);
     this.#stored = new MetadataEntry(storage, hash, 'settings');
-    this.#release = release;
   }
 
   /** The values that are in effect, of the settings that are the same on all servers. */
   get values(): SettingValues {
-    return supports(this.#release(), 'replicatedSettings') ? this.#values : RELEASE_3_LIMITS;
+    return this.#values;
   }
 
   load(): void {

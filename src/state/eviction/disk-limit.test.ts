@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { checkSaved, expire, set } from '#test/support/state/kv.js';
 import { Redis } from '#test/support/state/redis/redis.js';
 import type { QuotaLimits } from '../../api/access-change.ts';
-import { RELEASE } from '../../common/releases.ts';
 import type { SpaceLevel } from '../../common/state-machine.ts';
 import { decodeCommand, encodeCommand } from '../commands.ts';
 
@@ -17,8 +16,8 @@ class Cache extends Redis {
   freedBytesPerKey = 1_000;
   #keys = 0;
 
-  constructor(limits: QuotaLimits = { bytes: 1e9, evict: 'volatile-lru' }, release = RELEASE) {
-    super({}, release);
+  constructor(limits: QuotaLimits = { bytes: 1e9, evict: 'volatile-lru' }) {
+    super();
     this.client.do(1, { op: 'access', change: { action: 'set-quota', prefix: 'c/', ...limits } });
     this.machine.space.fitTo(DISK_BYTES, 0);
     this.settle();
@@ -92,10 +91,8 @@ test('writes wait for eviction once they are an eighth above the limit', () => {
   assert.equal(Array.from({ length: 20 }, () => cache.put()).indexOf('deferred'), 13);
 });
 
-test('nothing is evicted under a policy without a limit, or at release 5', () => {
-  for (const cache of [new Cache({ evict: 'allkeys-lru' }), new Cache(undefined, 5)])
-    assert.equal(cache.after('short', 5), 100);
+test('nothing is evicted under a policy without a limit', () => {
+  assert.equal(new Cache({ evict: 'allkeys-lru' }).after('short', 5), 100);
   const command = { command: 'expire', diskLimit: 0 } as const;
   assert.deepEqual(decodeCommand(encodeCommand(command)), command);
-  assert.equal(decodeCommand(encodeCommand(command), 5), null);
 });

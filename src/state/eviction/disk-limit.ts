@@ -1,5 +1,4 @@
-/** Lets caches give way when the disks fill before their quotas do, from release 6. See docs/adr/0074-eviction.md. */
-import { supports } from '../../common/releases.ts';
+/** Lets caches give way when the disks fill before their quotas do. See docs/adr/0074-eviction.md. */
 import type { SpaceLevel } from '../../common/state-machine.ts';
 import type { Quotas } from '../keys/quotas.ts';
 
@@ -26,7 +25,6 @@ export interface DiskLimitParts {
     readonly freeBytes: number;
     readonly cacheBytes: number;
   };
-  readonly release: () => number;
 }
 
 /**
@@ -56,8 +54,8 @@ export class DiskLimit {
 
   /** The next limit, or 0 for none. */
   get wantedBytes(): number {
-    const { space, release } = this.#parts;
-    if (space.clusterLevel === 'ample' || !supports(release(), 'diskEviction')) return 0;
+    const { space } = this.#parts;
+    if (space.clusterLevel === 'ample') return 0;
     const bytes = this.#bytes;
     const keptBytes = Math.ceil(KEPT_SHARE * space.usableBytes);
     const largestBytes = space.cacheBytes;

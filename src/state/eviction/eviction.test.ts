@@ -8,7 +8,6 @@ import { EVICTION_POLICIES } from '../../api/eviction-policies.ts';
 import { IMPORT } from '../../api/redis/import.ts';
 import { createPrng } from '../../base/prng.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
-import { decodeCommand, encodeCommand } from '../commands.ts';
 import type { KvOptions } from '../options.ts';
 import { largeCase, sample } from '#test/support/full.js';
 
@@ -214,7 +213,6 @@ test('a command cannot evict what the replicated state protects', () => {
   const spare = [[`${CACHE}spare`, cache.client.do(cache.nowMs, set(`${CACHE}spare`, '')).version]] as const;
   run(cache.machine, { command: 'expire', victims: spare }, cache.nowMs);
   assert.equal(cache.count('spare'), 1);
-  assert.equal(decodeCommand(encodeCommand({ command: 'expire', victims }), 4), null);
 });
 
 test('a live import suspends the eviction of its databases', () => {

@@ -1,5 +1,5 @@
 /**
- * Deletes keys under the quotas that evict, from release 5. See docs/adr/0074-eviction.md.
+ * Deletes keys under the quotas that evict. See docs/adr/0074-eviction.md.
  *
  * The leader chooses the keys from what it knows about their use, and names them in an expire command. Every server checks each of
  * them against the replicated state before it deletes it.

@@ -21,21 +21,21 @@ export const entryType = {
   lease: 5,
   /** See `encodeMark`. */
   mark: 6,
-  /** These three are changes too, from release 3. An announcement has no key, and its range as JSON or nothing as its value. */
+  /** These three are changes too. An announcement has no key, and its range as JSON or nothing as its value. */
   announcement: 7,
   announcedDelete: 8,
   announcedExpire: 9,
   /** The range tombstones, the cluster's clock or its version changed. */
   note: 10,
-  /** Like a mark, and passes the versions that the other log of the history has. From release 4. */
+  /** Like a mark, and passes the versions that the other log of the history has. */
   jump: 11,
-  /** A page of a string was replaced, or any page was removed with its key. See also `redis/past-collections.ts`. From release 4. */
+  /** A page of a string was replaced, or any page was removed with its key. See also `redis/past-collections.ts`. */
   page: 12,
 } as const;
 
 /**
  * Added to the type code if the value is in a value file. The entry then holds the value's id in `RetainedValues` (u64),
- * its length (u32) and, from release 4, its head (`values/reference.ts`).
+ * its length (u32) and, unless release 3 wrote it, its head (`values/reference.ts`).
  */
 export const RETAINED = 0x80;
 

@@ -9,7 +9,7 @@ import type { KeyRange } from '../../api/transaction.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
 
-/** The two logs of the history: `redis` has the entries of Redis keys from release 4 on, and `main` has all others. */
+/** The two logs of the history: `redis` has the entries of Redis keys, and `main` has all others, and those that release 3 wrote. */
 export type Share = 'main' | 'redis';
 
 /**

@@ -1,28 +1,17 @@
-/** The key size limit, which depends on the cluster version. The decoders accept the limit of the newest release. */
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { releaseOf, supports, versionFor } from '../../common/releases.ts';
 import { isKeyOp, type Op } from '../../api/ops.ts';
 import { touchedBy, type TransactionRequest } from '../../api/transaction.ts';
 
-export function keyBytesCeilingAt(release: number): number {
-  if (supports(release, 'longKeys')) return limits.keyBytesCeiling;
-  return supports(release, 'largeKeys') ? limits.keyBytesCeilingOfRelease3 : limits.keyBytesCeilingOfRelease2;
-}
+export const keyBytesCeilingAt = (_release: number): number => limits.keyBytesCeiling;
 
-/** The limit for a Redis channel name. The channel of a keyspace notification contains the key. */
-export const channelBytesMaxAt = (release: number): number =>
-  supports(release, 'longKeys') ? limits.redisChannelBytesMax : limits.redisChannelBytesMaxOfRelease3;
+export const channelBytesMaxAt = (_release: number): number => limits.redisChannelBytesMax;
 
-/** Returns null if a key of this size can be stored at this cluster version. */
-export function keyTooLong(bytes: number, release: number): KvraftError | null {
-  const ceiling = keyBytesCeilingAt(release);
+/** Returns null if a key of this size can be stored. */
+export function keyTooLong(bytes: number, _release?: number): KvraftError | null {
+  const ceiling = limits.keyBytesCeiling;
   if (bytes <= ceiling) return null;
-  const advice =
-    bytes > limits.keyBytesCeiling
-      ? ''
-      : `: for up to ${limits.keyBytesCeiling}, upgrade every server to kvraft ${versionFor(releaseOf('longKeys'))} or newer and run kvraft upgrade --finish`;
-  return new KvraftError('TOO_LARGE', `a key of ${bytes} bytes exceeds the limit of ${ceiling}${advice}`);
+  return new KvraftError('TOO_LARGE', `a key of ${bytes} bytes exceeds the limit of ${ceiling}`);
 }
 
 /** The size of the longest key that an operation names. */

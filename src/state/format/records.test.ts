@@ -8,6 +8,7 @@ import {
   appendToRecord,
   checkRecord,
   decodeRecord,
+  decodeWithHistory,
   encodeRecord,
   historyOf,
   permanentRecord,
@@ -18,7 +19,7 @@ import {
   type RecordView,
 } from './records.ts';
 
-const ALONE = { hasHistory: true, isAtomic: false, allocate: permanentRecord };
+const ALONE = { isAtomic: false, allocate: permanentRecord };
 const EMPTY = { flags: 0, expiresAtMs: 0, lease: 0, value: new Uint8Array(0) };
 
 const view = fc.record({
@@ -40,9 +41,9 @@ test('a record decodes to what was encoded', async () => {
 
 test('the layout of a record is fixed', () => {
   const version = 2 ** 53 - 1;
-  const hex = (view: Partial<RecordView>, recordOptions = {}): string => {
+  const hex = (view: Partial<RecordView>): string => {
     const whole = { version, flags: 0x01020304, expiresAtMs: 0, lease: 0, value: bytes('abc'), ...view };
-    const record = encodeRecord(whole, undefined, { ...ALONE, ...recordOptions });
+    const record = encodeRecord(whole, undefined, ALONE);
     return Buffer.from(record).toString('hex');
   };
   const [first, end] = ['ffffffffffff1f00', '04030201c2412435'];
@@ -51,7 +52,11 @@ test('the layout of a record is fixed', () => {
   const fields = ['0500000000000000', '06000000000000'];
   const history = [first, '0100000000000000', first];
   assert.equal(hex(timed), [first, ...fields, '81', end, ...history, '616263'].join(''));
-  assert.equal(hex(timed, { hasHistory: false }), [first, ...fields, '01', end, '616263'].join(''));
+  const ofRelease1 = Buffer.from([first, ...fields, '01', end, '616263'].join(''), 'hex');
+  assert.deepEqual(decodeWithHistory(ofRelease1), {
+    ...{ version, flags: 0x01020304, value: bytes('abc'), ...timed },
+    history: { created: version, changes: 1, modified: version },
+  });
 });
 
 test('appending to a record gives the same bytes as encoding the longer value', async () => {

@@ -158,14 +158,12 @@ export function transientRecords(): RecordAllocator {
 
 /** Options for encoding a record. */
 export interface RecordOptions {
-  /** False while release 1 servers must store the same bytes. */
-  readonly hasHistory: boolean;
   /** True if the record may be part of a larger transaction, whose last version `nameTransaction` fills in. */
   readonly isAtomic: boolean;
   readonly allocate: RecordAllocator;
 }
 
-const ALONE: RecordOptions = { hasHistory: true, isAtomic: false, allocate: permanentRecord };
+const ALONE: RecordOptions = { isAtomic: false, allocate: permanentRecord };
 
 /**
  * Encodes a record with a copy of the value. It replaces `old` and continues its history. If it has the same
@@ -233,22 +231,21 @@ function makeRecord(
   length: number,
   valueCrc: number,
   old: Uint8Array | undefined,
-  { hasHistory, isAtomic, allocate }: RecordOptions,
+  { isAtomic, allocate }: RecordOptions,
 ): Uint8Array {
   const isSameChange = old !== undefined && recordVersion(old) === version;
   const created = old === undefined ? version : createdBy(old);
   const changes = old === undefined ? 1 : changesOf(old) + (isSameChange ? 0 : 1);
   const modified = isSameChange ? modifiedBy(old) : version;
-  const isShort = hasHistory && !isAtomic && expiresAtMs === 0 && lease === 0 && modified === version;
-  const isLong = hasHistory && !isShort;
-  const record = allocate((isLong ? LONG_HEADER_BYTES : SHORT_HEADER_BYTES) + length);
+  const isShort = !isAtomic && expiresAtMs === 0 && lease === 0 && modified === version;
+  const record = allocate((isShort ? SHORT_HEADER_BYTES : LONG_HEADER_BYTES) + length);
   writeUint53(record, 0, version);
   writeUint53(record, SHORT.created, isShort ? created : expiresAtMs);
   writeUint53(record, SHORT.changes, isShort ? changes : lease);
-  record[MARKS] = marks | (isShort ? FORM.short : isLong ? FORM.long : 0);
+  record[MARKS] = marks | (isShort ? FORM.short : FORM.long);
   writeUint32(record, FLAGS, flags);
   writeUint32(record, VALUE_CRC, valueCrc);
-  if (isLong) {
+  if (!isShort) {
     record[LONG.timeBase] = base;
     writeUint53(record, LONG.created, created);
     writeUint53(record, LONG.changes, changes);

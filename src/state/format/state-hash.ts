@@ -11,7 +11,7 @@ export interface HashedSession {
   readonly lowest: number;
   /** The id of the user who owns the session, or 0 if it has no owner yet. */
   readonly owner: number;
-  /** See `Holder`. It is 0 before release 5. */
+  /** See `Holder`. */
   readonly acknowledgedMs: number;
   /** A request up to this number that has no recorded reply may have had one evicted. It is 0 until an eviction. */
   readonly evictedThrough: number;

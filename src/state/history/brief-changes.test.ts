@@ -14,8 +14,8 @@ const VALUE = 'v'.repeat(MIB / 2);
 class Store extends Redis {
   readonly machine = this.opened.machine;
 
-  constructor(limits = DEFAULTS, release = RELEASE) {
-    super({}, release, limits);
+  constructor(limits = DEFAULTS) {
+    super({}, RELEASE, limits);
   }
 
   quota(prefix: string, limits: QuotaLimits): this {
@@ -86,7 +86,6 @@ test('a retention that was set applies to caches, but not to keys without a hist
   assert.equal(store.churn('redis/0/page'), false);
 });
 
-test('a policy without a limit is no cache, and release 5 has none', () => {
+test('a policy without a limit is no cache', () => {
   assert.equal(new Store().quota('redis/', { evict: 'allkeys-lru' }).churn('redis/0/page'), false);
-  assert.equal(new Store(DEFAULTS, 5).quota('redis/', CACHE).churn('redis/0/page'), false);
 });

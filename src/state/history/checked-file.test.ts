@@ -17,7 +17,6 @@ const limits = { bytesMax: 10_000_000, msMax: Infinity };
 
 function saved(): MemoryStorage {
   const { machine, storage } = open({}, undefined, limits);
-  machine.upgrade(2, 0);
   const client = new Client(machine);
   for (let round = 0; round < 40; round++) {
     client.batch(

@@ -53,7 +53,7 @@ export class HistoryLog {
   readonly #cache: HistoryCache;
   readonly #share: Share;
   sizes: LogSizes;
-  /** The segments, oldest first. Only the last one grows. Empty while there is no history. */
+  /** The segments, oldest first. Only the last one grows. Empty unless `isOn`. */
   readonly #segments: Segment[] = [];
   /** The file number of the first segment. */
   #number = 1;
@@ -79,9 +79,6 @@ export class HistoryLog {
     const values: SegmentContext['values'] = {
       retain: (value, position) => storage.retain(value, position, share),
       recall: (id, head) => storage.recall(id, head, share),
-      get retainsHeads() {
-        return storage.retainsHeads;
-      },
     };
     this.#context = { buffers: new Buffers(), values };
     this.sizes = sizes;
@@ -94,10 +91,10 @@ export class HistoryLog {
 
   /** The moment before the first entry. */
   get first(): Moment {
-    return this.#at(0).first;
+    return this.#segments[0]?.first ?? INITIAL_MOMENT;
   }
 
-  /** True if changes are being recorded. */
+  /** False until `load`, and for the log of Redis keys, until its first entry. The log then answers like an empty one. */
   get isOn(): boolean {
     return this.#segments.length > 0;
   }
@@ -109,7 +106,7 @@ export class HistoryLog {
 
   /** The version of the first change that watches can resume from. */
   get firstChange(): number {
-    return this.#at(0).first.version + 1;
+    return this.first.version + 1;
   }
 
   /** Changes before this version will soon be unavailable to watches if many more arrive. */
@@ -124,7 +121,7 @@ export class HistoryLog {
 
   /** The position of the oldest entry. It never decreases. */
   get start(): number {
-    return this.#segments[0]?.first.position ?? 0;
+    return this.first.position;
   }
 
   /** The size of the history on disk, including its values in value files. */
@@ -157,11 +154,6 @@ export class HistoryLog {
     // The files also hold indexes, in which the removals have about the same share.
     const share = entryBytes === 0 ? 0 : entryBytes / (this.#now.position - position);
     return { position, bytes: Math.round(bytes * (1 - share)), removedValueBytes };
-  }
-
-  /** Stops recording changes. */
-  end(): void {
-    this.#segments.length = 0;
   }
 
   /** Records an event on a storage key, with the value that the key had before. */
@@ -228,7 +220,7 @@ export class HistoryLog {
    * other log has that change, the moment is after the last entry that precedes it.
    */
   after(version: number): Moment {
-    if (version > this.#now.version) return { ...this.#now };
+    if (version > this.#now.version || !this.isOn) return { ...this.#now };
     const before = this.indexedBefore(version);
     const isNearer = this.#found.version <= version && this.#found.moment.position > before.position;
     const moment = { ...(isNearer ? this.#found.moment : before) };
@@ -252,6 +244,7 @@ export class HistoryLog {
 
   /** Returns the latest version that this log knows at log time `stampMs`, or null if that time is older than the log. */
   versionAt(stampMs: number): number | null {
+    if (!this.isOn) return null;
     const moment = { ...this.#segmentBefore('stampMs', stampMs + 1).momentBefore('stampMs', stampMs + 1) };
     let found: Moment = { ...moment };
     const entries = this.scan(moment);
@@ -270,6 +263,7 @@ export class HistoryLog {
 
   /** The entries of a storage key up to a moment, newest first. */
   *entriesOf(key: StateKey, position: number): Generator<KeyEntry, undefined> {
+    if (!this.isOn) return undefined;
     for (let i = this.#indexOf(position); i >= 0; i--) yield* this.#at(i).entriesOf(key, position);
     return undefined;
   }

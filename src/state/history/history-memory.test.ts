@@ -20,7 +20,6 @@ function historyIn(below: MemoryStorage, state = EMPTY): History {
   const host = {
     storage: new ValueStorage(below, defaultKvOptions),
     hash: new StateHash(),
-    release: () => RELEASE,
   };
   const history = new History(host, { bytesMax: Infinity, msMax: Infinity }, 0);
   history.load(state, 0);

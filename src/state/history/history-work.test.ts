@@ -9,7 +9,6 @@ const MIB = 1024 * 1024;
 
 function machineWith(count: number, opOf: (i: number) => Op, batch = 100): KvStateMachine {
   const { machine } = open();
-  machine.upgrade(2, 0);
   const client = new Client(machine);
   for (let i = 0; i < count; i += batch) {
     const ops = Array.from({ length: batch }, (_, j) => opOf(i + j));

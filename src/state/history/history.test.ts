@@ -157,7 +157,6 @@ test('every retained version matches the model, whatever happened after it', asy
   const property = fc.property(fc.array(step, { minLength: 1, maxLength: 80, size: 'max' }), (steps) => {
     const model = new NaiveModel();
     let opened = open(options, undefined, limits);
-    opened.machine.upgrade(2, 0);
     const client = new Client(opened.machine);
     let stampMs = 1;
     for (const { laterMs, action } of steps) {
@@ -193,7 +192,6 @@ test('every retained version matches the model, whatever happened after it', asy
 
 test('an ended pin keeps reading from the history until its version is compacted', () => {
   const { machine } = open();
-  machine.upgrade(2, 0);
   const client = new Client(machine);
   client.batch(1, [set('a', '1'), set('b', '1', { ttlMs: 50 }), set('c', '1')]);
   const pin = machine.pin();
@@ -209,7 +207,6 @@ test('an ended pin keeps reading from the history until its version is compacted
 
 test('old values are found both for a frequently changed key and for a key changed once', () => {
   const { machine } = open();
-  machine.upgrade(2, 0);
   const client = new Client(machine);
   client.do(1, set('once', 'old'));
   client.do(1, set('once', 'new'));
@@ -230,7 +227,6 @@ test('old values are found both for a frequently changed key and for a key chang
 
 test('watches can resume from recent changes even after a compaction', () => {
   const { machine } = open({ changeLogBytesMax: 20_000 }, undefined, { bytesMax: 80_000, msMax: Infinity });
-  machine.upgrade(2, 0);
   const client = new Client(machine);
   const write = (count: number): void => {
     for (let i = 0; i < count; i++) client.do(1, set(`${i % 7}`, `${machine.version}`.padEnd(1_000)));
@@ -252,29 +248,8 @@ test('watches can resume from recent changes even after a compaction', () => {
   assert.equal(changesFrom(machine, 92, 4).length, 19);
 });
 
-test('watches continue across an upgrade to release 2 and across restarts', () => {
-  let opened = open();
-  const client = new Client(opened.machine);
-  for (const key of ['a', 'b', 'a']) client.do(1, set(key, key));
-  opened.machine.upgrade(2, 1);
-  for (const key of ['c', 'a']) client.do(1, set(key, key));
-  const seen = changesFrom(opened.machine, 1, 2);
-  assert.deepEqual(
-    seen.map(({ key }) => key),
-    ['a', 'b', 'a', 'c', 'a'],
-  );
-  checkSaved(opened);
-  opened = open({}, opened.storage.copy());
-  assert.deepEqual(changesFrom(opened.machine, 1, 2), seen);
-  run(opened.machine, { command: 'compact', version: 5 }, 1);
-  assert.equal(opened.machine.past.changes(1, 1), 'compacted');
-  assert.equal(changesFrom(opened.machine, 4, 1).length, 2);
-  checkSaved(opened);
-});
-
 test('compacted history is not in use, even while its file remains', () => {
   const { machine } = open();
-  machine.upgrade(2, 0);
   const client = new Client(machine);
   for (let i = 0; i <= 10; i++) client.do(1, set('a', 'x'.repeat(10_000)));
   const tens = (): number => Math.floor(machine.space.bytesInUse / 10_000);

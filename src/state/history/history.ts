@@ -1,7 +1,6 @@
 import { DEFAULT_DATABASES } from '../../api/redis/request.ts';
 import type { ChosenSettings } from '../../api/settings.ts';
 import type { Layer } from '../../base/merge-layers.ts';
-import { supports } from '../../common/releases.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { MetadataEntry } from '../format/metadata.ts';
 import type { StateHash } from '../format/state-hash.ts';
@@ -37,8 +36,6 @@ export interface Compaction {
 interface HistoryHost {
   readonly storage: ValueStorage;
   readonly hash: StateHash;
-  /** Returns the cluster version. */
-  readonly release: () => number;
 }
 
 /** The part of a disk that the history takes at most, unless its size is configured. */
@@ -82,7 +79,6 @@ export class History {
   readonly redis: HistoryLog;
   readonly quiet: QuietRanges;
   readonly #cache = new HistoryCache();
-  readonly #release: () => number;
   readonly #configured: HistoryLimits;
   #limits: HistoryLimits;
   readonly #watchedBytes: number;
@@ -113,8 +109,7 @@ export class History {
   transaction = 0;
 
   /** Up to `watchedBytes` of the most recent changes are kept for watches, even after a compaction. */
-  constructor({ storage, hash, release }: HistoryHost, limits: HistoryLimits, watchedBytes: number) {
-    this.#release = release;
+  constructor({ storage, hash }: HistoryHost, limits: HistoryLimits, watchedBytes: number) {
     this.#limits = this.#configured = limits;
     this.#watchedBytes = watchedBytes;
     this.main = new HistoryLog(storage, this.#cache, 'main', this.#sizes);
@@ -151,11 +146,6 @@ export class History {
     return this.#limits.isDefault === true;
   }
 
-  /** True if changes are being recorded. */
-  get isOn(): boolean {
-    return this.main.isOn;
-  }
-
   /** Whether a reader needs the log of Redis keys. */
   needsRedisLog(scope: HistoryScope): boolean {
     return scope === 'all' || (scope === 'numbered' && this.reservedDatabases() > DEFAULT_DATABASES);
@@ -171,15 +161,12 @@ export class History {
 
   /** The version of the first change that watches can resume from. */
   firstChange(scope: HistoryScope): number {
-    return Math.max(
-      this.main.firstChange,
-      this.needsRedisLog(scope) && this.redis.isOn ? this.redis.firstChange : 0,
-    );
+    return Math.max(this.main.firstChange, this.needsRedisLog(scope) ? this.redis.firstChange : 0);
   }
 
   /** Changes before this version will soon be unavailable to watches if many more arrive. */
   get safeFrom(): number {
-    return Math.max(this.main.safeFrom, this.redis.isOn ? this.redis.safeFrom : 0);
+    return Math.max(this.main.safeFrom, this.redis.safeFrom);
   }
 
   /** Starts a new, empty history at this state. */
@@ -191,17 +178,11 @@ export class History {
     this.#continueAt(state);
   }
 
-  /** Stops recording changes. */
-  end(): void {
-    this.main.end();
-    this.redis.end();
-  }
-
   /** Records an event on a storage key, with the value that the key had before. */
   append(name: EntryType, key: StateKey, before: Uint8Array | undefined, isBrief = false): void {
-    if (!this.isOn || this.isPaused) return;
+    if (this.isPaused) return;
     const type = entryType[name];
-    const log = this.#isRedisKey(key) && supports(this.#release(), 'historyShares') ? this.redis : this.main;
+    const log = this.#isRedisKey(key) ? this.redis : this.main;
     if (!log.isOn) {
       // The main log has all earlier changes of Redis keys, so this one lacks none.
       log.restart(EMPTY_STORE);
@@ -254,7 +235,7 @@ export class History {
 
   /** Discards the history before this version. A version above `#cutMax` is ignored. */
   compact(version: number): void {
-    if (!this.isOn || version <= this.compactedTo || version > this.#cutMax) return;
+    if (version <= this.compactedTo || version > this.#cutMax) return;
     this.compactedTo = version;
     this.dropCompacted();
   }
@@ -275,7 +256,6 @@ export class History {
 
   /** The log time at which the limits next require a compaction, or null if they do not. */
   nextMs(): number | null {
-    if (!this.isOn) return null;
     if (this.#sizeCut !== null) return 0;
     const shrunk = this.#shrunk;
     if (shrunk !== null) return shrunk.firstSegmentEndMs + KEPT_MS_MIN;
@@ -337,7 +317,7 @@ export class History {
 
   /** Returns the log time of the change with this version, or null if it is unknown. */
   madeAtMs(version: number): number | null {
-    if (!this.isOn || version < this.oldestVersion('main') || version > this.version) return null;
+    if (version < this.oldestVersion('main') || version > this.version) return null;
     const { stampMs } = this.after(version);
     return stampMs === 0 ? null : stampMs;
   }
@@ -349,10 +329,7 @@ export class History {
   versionAt(stampMs: number): number | null {
     const { main, redis } = this;
     const oldest = this.oldestVersion('main');
-    const found = Math.max(
-      main.versionAt(stampMs) ?? -1,
-      (redis.isOn ? redis.versionAt(stampMs) : null) ?? -1,
-    );
+    const found = Math.max(main.versionAt(stampMs) ?? -1, redis.versionAt(stampMs) ?? -1);
     if (found >= oldest) return found;
     const isSameAtOldest =
       found >= 0 && this.firstChange('all') > oldest && main.after(oldest).stampMs <= stampMs;
@@ -368,7 +345,7 @@ export class History {
 
   /** The entries of a storage key up to a moment, newest first. */
   *entriesOf(key: StateKey, { position, redisPosition = 0 }: Moment): Generator<KeyEntry, undefined> {
-    if (this.redis.isOn && this.#isRedisKey(key)) yield* this.redis.entriesOf(key, redisPosition);
+    if (this.#isRedisKey(key)) yield* this.redis.entriesOf(key, redisPosition);
     yield* this.main.entriesOf(key, position);
     return undefined;
   }
@@ -402,8 +379,8 @@ export class History {
   save(): void {
     this.main.save();
     this.redis.save();
-    if (supports(this.#release(), 'briefHistory')) this.#lasting.save();
-    if (supports(this.#release(), 'quietRanges')) this.quiet.save();
+    this.#lasting.save();
+    this.quiet.save();
   }
 
   /** Loads the history that was saved with this state. See `HistoryLog.load`. */
@@ -451,7 +428,7 @@ export class History {
 
   /** The last change can be compacted too, because it may hold all the space while no other write is accepted. */
   get #cutMax(): number {
-    return supports(this.#release(), 'spaceReserve') ? this.version + 1 : this.version;
+    return this.version + 1;
   }
 
   /** The log that drops its oldest segment next although the limits allow more, if any. */
@@ -464,7 +441,7 @@ export class History {
 
   /** Compacting the main log also compacts that of Redis keys. */
   #isTooLong(log: HistoryLog): boolean {
-    if (log.bytes <= BRIEF_BYTES_MAX || !supports(this.#release(), 'briefHistory')) return false;
+    if (log.bytes <= BRIEF_BYTES_MAX) return false;
     return this.#isBrief('redis') && (log === this.redis || this.#isBrief('main'));
   }
 

@@ -20,13 +20,13 @@ const MOMENT_EVERY_BYTES = 32 * 1024;
 const ENTRY_WINDOW_BYTES = 2 * 1024;
 const SCAN_WINDOW_BYTES = 64 * 1024;
 
-/** The layout of the value of an entry with the `RETAINED` flag. The head is absent before release 4. */
+/** The layout of the value of an entry with the `RETAINED` flag. An entry from release 3 has no head. */
 const HANDLE = { id: 0, length: 8, head: 12 } as const;
 
 /** What the segments of one history share. */
 export interface SegmentContext {
   readonly buffers: Buffers;
-  readonly values: Pick<ValueStorage, 'retain' | 'recall' | 'retainsHeads'>;
+  readonly values: Pick<ValueStorage, 'retain' | 'recall'>;
 }
 
 export interface HistoryEntry {
@@ -153,9 +153,8 @@ export class Segment {
   append(type: number, key: string, value: Uint8Array | null, now: Moment): void {
     this.#note(type, key, now);
     if (!(value instanceof StandIn)) return this.#log.append(type, key, value);
-    const { retainsHeads } = this.#values;
-    const handle = Buffer.allocUnsafe(HANDLE.head + (retainsHeads ? HEAD_BYTES : 0));
-    if (retainsHeads) for (let i = 0; i < HEAD_BYTES; i++) handle[HANDLE.head + i] = value[i] as number;
+    const handle = Buffer.allocUnsafe(HANDLE.head + HEAD_BYTES);
+    for (let i = 0; i < HEAD_BYTES; i++) handle[HANDLE.head + i] = value[i] as number;
     writeUint53(handle, HANDLE.id, this.#values.retain(value, now.position));
     writeUint32(handle, HANDLE.length, value.length);
     this.retainedBytes += value.length;

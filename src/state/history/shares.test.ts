@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkSaved, Client, expire, open, remove, set } from '#test/support/state/kv.js';
 import { createPrng } from '../../base/prng.ts';
-import { RELEASE } from '../../common/releases.ts';
+import { History } from './history.ts';
 import type { Change } from '../format/change-event.ts';
 import type { KvStateMachine } from '../machine/machine.ts';
 import { type HistoryScope, scopeOf } from '../format/history-shares.ts';
@@ -20,17 +20,28 @@ function changesFrom(machine: KvStateMachine, from: number, scope: HistoryScope)
   return all;
 }
 
-test('a busy queue compacts only the history of Redis keys, and no reader misses a change', () => {
+test('a busy queue compacts only the history of Redis keys, and no reader misses a change', (t) => {
   const prng = createPrng(1);
   let opened = open(OPTIONS, undefined, LIMITS);
-  opened.machine.upgrade(3, 0);
+  // The first changes of Redis keys go to the main log, as at release 3.
+  const append = Reflect.get(History.prototype, 'append');
+  const sharing = t.mock.method(
+    History.prototype,
+    'append',
+    function (this: History, ...entry: Parameters<History['append']>) {
+      const { reservedDatabases } = this;
+      this.reservedDatabases = () => 0;
+      append.apply(this, entry);
+      this.reservedDatabases = reservedDatabases;
+    },
+  );
   const writes: { version: number; nowMs: number; key: string; value: string | undefined }[] = [];
   let client = new Client(opened.machine);
   const valueAt = (key: string, at: number): string | undefined =>
     writes.findLast((write) => write.key === key && write.version <= at)?.value;
   for (let nowMs = 1; nowMs <= 1_200; nowMs++) {
     const { machine } = opened;
-    if (nowMs === 20) machine.upgrade(RELEASE, nowMs);
+    if (nowMs === 20) sharing.mock.restore();
     const key = (prng.chance(0.04) ? 'config/' : 'redis/0/') + prng.below(3);
     const isRemoved = machine.get(key) !== undefined && prng.chance(0.2);
     const value = isRemoved ? undefined : String(nowMs).padEnd(prng.chance(0.3) ? 500 : 50);

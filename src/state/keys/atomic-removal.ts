@@ -3,10 +3,9 @@
  * docs/adr/0032-a-revision-is-one-state.md.
  *
  * A few keys are removed at once. If there are too many for one log entry, they are only hidden, by a change that takes a version,
- * and `Removal` removes their records later. Before release 3, keys were hidden without a change.
+ * and `Removal` removes their records later.
  */
 import { assert } from '../../base/assert.ts';
-import { supports } from '../../common/releases.ts';
 import type { KeySpace } from './key-space.ts';
 import { timeBase, type TimeOffsets } from '../format/records.ts';
 import type { Leases } from '../leases/leases.ts';
@@ -53,15 +52,13 @@ export class AtomicRemoval {
   readonly #keys: KeySpace;
   readonly #leases: Leases;
   readonly #options: KvOptions;
-  readonly #release: () => number;
   /** What the current log entry has left. */
   readonly #entry: Amount = { keys: 0, bytes: 0 };
 
-  constructor(keys: KeySpace, leases: Leases, options: KvOptions, release: () => number) {
+  constructor(keys: KeySpace, leases: Leases, options: KvOptions) {
     this.#keys = keys;
     this.#leases = leases;
     this.#options = options;
-    this.#release = release;
   }
 
   /** Called at the start of each log entry. */
@@ -78,8 +75,7 @@ export class AtomicRemoval {
   expire(stampMs: number): void {
     const keys = this.#keys;
     keys.hasNewDeadlines = true;
-    if (!supports(this.#release(), 'atomicRemoval') || (keys.nextDueMs ?? Infinity) > stampMs)
-      return keys.expire(stampMs);
+    if ((keys.nextDueMs ?? Infinity) > stampMs) return keys.expire(stampMs);
     const { goneThroughMs } = keys;
     const limit = this.#options.eagerKeysMax + 1;
     const canAnnounce = this.#canAnnounce;
@@ -115,7 +111,7 @@ export class AtomicRemoval {
 
   /** Call before a write at `stampMs`, which would otherwise remove only the expired lease's keys that it meets. */
   expireLeases(stampMs: number): void {
-    if (this.#leases.count === 0 || !supports(this.#release(), 'atomicRemoval')) return;
+    if (this.#leases.count === 0) return;
     if ((this.#leases.nextAfterMs(this.#keys.goneThroughMs) ?? Infinity) <= stampMs) this.expire(stampMs);
   }
 
@@ -123,7 +119,7 @@ export class AtomicRemoval {
   revoke(lease: number, stampMs: number): boolean {
     const canAnnounce = this.#canAnnounce;
     if (!this.#leases.revoke(lease, stampMs)) return false;
-    if (supports(this.#release(), 'atomicRemoval')) this.#remove([lease], [], canAnnounce);
+    this.#remove([lease], [], canAnnounce);
     return true;
   }
 

@@ -42,14 +42,14 @@ const batch = fc.oneof(
     weight: 6,
     arbitrary: fc.record({
       atomic: fc.constant(false),
-      ops: fc.array(allOps(parts, RELEASE), { maxLength: 3 }),
+      ops: fc.array(allOps(parts), { maxLength: 3 }),
     }),
   },
   {
     weight: 3,
     arbitrary: fc.record({
       atomic: fc.constant(true),
-      ops: fc.array(keyOps(parts, RELEASE), { maxLength: 3 }),
+      ops: fc.array(keyOps(parts), { maxLength: 3 }),
     }),
   },
   {

@@ -103,7 +103,7 @@ test('a later write removes or replaces the TTL', () => {
 });
 
 test('an expire command removes a bounded number of keys, oldest first, and the rest stay hidden even after a restart', () => {
-  const { machine, storage } = open({ expiredKeysMax: 3 });
+  const { machine, storage } = open({ expiredKeysMax: 3, eagerKeysMax: 0 });
   const client = new Client(machine);
   for (const key of ['e', 'd', 'c']) client.do(0, set(key, '1', { ttlMs: 20 }));
   for (const key of ['b', 'a']) client.do(0, set(key, '1', { ttlMs: 10 }));
@@ -115,7 +115,7 @@ test('an expire command removes a bounded number of keys, oldest first, and the 
   assert.equal(machine.keyCount, 2);
   assert.equal(machine.nextDeadlineMs(), 50);
   machine.save();
-  const { machine: restarted } = open({ expiredKeysMax: 3 }, storage.copy());
+  const { machine: restarted } = open({ expiredKeysMax: 3, eagerKeysMax: 0 }, storage.copy());
   for (const each of [machine, restarted]) {
     assert.equal(textOf(each, 'd'), undefined);
     assert.deepEqual(expire(each, 49), { status: 'expired', keys: 0, sessions: 0 });

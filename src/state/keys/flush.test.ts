@@ -62,28 +62,21 @@ test('flushed records are purged in bounded batches, starting immediately and re
   assert.equal(textOf(machine, 'k110'), 'new');
 });
 
-for (const [release, recordsMax, pauseMs] of [
-  [1, 1_000, 20],
-  [2, 200, 4],
-] as const) {
-  test(`during writes, a release ${release} leader purges batches of ${recordsMax} records, ${pauseMs} ms apart`, () => {
-    const { machine, storage } = open();
-    machine.upgrade(release, 0);
-    const client = new Client(machine);
-    for (const from of [0, 500, 1_000]) client.batch(0, keys(1_500).slice(from, from + 500));
-    client.do(0, flush);
-    expire(machine, 0);
-    assert.equal(records(storage), 1_500 - recordsMax);
-    expire(machine, pauseMs - 1);
-    assert.equal(records(storage), 1_500 - recordsMax);
-    expire(machine, pauseMs);
-    assert.equal(records(storage), Math.max(0, 1_500 - 2 * recordsMax));
-  });
-}
+test('during writes, a leader purges batches of 200 records, 4 ms apart', () => {
+  const { machine, storage } = open();
+  const client = new Client(machine);
+  for (const from of [0, 500, 1_000]) client.batch(0, keys(1_500).slice(from, from + 500));
+  client.do(0, flush);
+  expire(machine, 0);
+  assert.equal(records(storage), 1_300);
+  expire(machine, 3);
+  assert.equal(records(storage), 1_300);
+  expire(machine, 4);
+  assert.equal(records(storage), 1_100);
+});
 
 test('an idle leader purges full batches', () => {
   const { machine, storage } = open();
-  machine.upgrade(2, 0);
   const client = new Client(machine);
   for (const from of [0, 500, 1_000]) client.batch(0, keys(1_500).slice(from, from + 500));
   client.do(0, flush);
@@ -99,7 +92,7 @@ test('a purge examines a bounded number of bytes', () => {
     [1, 2, 3, 4, 5].map((i) => set(`k${i}`, 'x'.repeat(1_500))),
   );
   client.do(0, flush);
-  expire(machine, 0);
+  expire(machine, 1_000);
   assert.equal(records(storage), 3);
 });
 
@@ -168,7 +161,6 @@ test('onChange fires for every change, whichever command caused it', () => {
 test('flushed records and deleted ranges share each purge, so that neither waits for the other', () => {
   const opened = open({ purgedRecordsMax: 10, eagerKeysMax: 2 });
   const { machine, storage } = opened;
-  machine.upgrade(3, 0);
   const client = new Client(machine);
   client.batch(0, [...keys(50), flush]);
   const stored = (prefix: string): number =>

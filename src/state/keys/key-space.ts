@@ -1,6 +1,5 @@
 import { assert } from '../../base/assert.ts';
 import { limits } from '../../common/limits.ts';
-import { supports } from '../../common/releases.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { ANY_KEY, NO_KEY, type ChangeType } from '../format/change-event.ts';
 import type { ClusterClock } from '../cluster/clock.ts';
@@ -18,7 +17,6 @@ import type { RangePage, RangeQuery } from './range.ts';
 import {
   fieldsEndAtMs,
   fieldTimesOf,
-  hasHistory,
   isExpiredAt,
   isOwnTtlOver,
   nameTransaction,
@@ -59,29 +57,22 @@ export interface KeySpaceState {
   readonly expiringWrites: number;
 }
 
-/** The announced types exist from release 3, and therefore only in the history. */
 type KeyChangeType = ChangeType | 'announcedDelete' | 'announcedExpire';
 
 export type OnHidden = (record: Uint8Array, key: string) => boolean;
-
-/** Records the changes until the history begins, as at release 1. */
-interface ChangeRecorder {
-  append(version: number, type: ChangeType, key: string, record: Uint8Array | null): void;
-  restart(version: number): void;
-}
 
 interface KeySpaceParts {
   readonly options: KvOptions;
   readonly storage: ValueStorage;
   readonly records: LazyValues;
   readonly hash: StateHash;
-  readonly changes: ChangeRecorder;
+  /** See `ChangeLog`. */
+  readonly changes: { dropThrough(version: number): void };
   readonly history: History;
   readonly clock: ClusterClock;
   readonly leases: Leases;
   readonly quotas: Quotas;
   readonly redis: DatabaseObserver;
-  readonly release: () => number;
   readonly onChange: (version: number, key: string) => void;
 }
 
@@ -98,12 +89,11 @@ export class KeySpace {
   readonly #storage: ValueStorage;
   readonly #records: LazyValues;
   readonly #hash: StateHash;
-  readonly #changes: ChangeRecorder;
+  readonly #changes: KeySpaceParts['changes'];
   readonly #history: History;
   readonly #leases: Leases;
   readonly #quotas: Quotas;
   readonly #redis: DatabaseObserver;
-  readonly #release: KeySpaceParts['release'];
   readonly #onChange: KeySpaceParts['onChange'];
   readonly #pinned: PinnedKeys;
   readonly #hidden = new HiddenRanges();
@@ -142,7 +132,6 @@ export class KeySpace {
     leases,
     quotas,
     redis,
-    release,
     onChange,
   }: KeySpaceParts) {
     this.#storage = storage;
@@ -153,12 +142,11 @@ export class KeySpace {
     this.#leases = leases;
     this.#quotas = quotas;
     this.#redis = redis;
-    this.#release = release;
     this.#onChange = onChange;
     const requestBytes = options.requestMemoryBytes || Infinity;
     const pinnedBytesMax = Math.min(limits.pinnedBytesMax, PINNED_SHARE * requestBytes);
     this.#pinned = new PinnedKeys(records, pinnedBytesMax, (version) =>
-      version === this.#version && this.#skipsHidden ? this.#hidden : null,
+      version === this.#version ? this.#hidden : null,
     );
     this.clock = clock;
     this.expiry = new KeyExpiry(storage, clock, redis, POSTPONED_SHARE * requestBytes);
@@ -297,15 +285,13 @@ export class KeySpace {
   }
 
   /**
-   * Passes hidden records to `onHidden`, which ends the scan by returning false. From release 4 the scan skips those that this server
+   * Passes hidden records to `onHidden`, which ends the scan by returning false. The scan skips those that this server
    * knows of, so only a local read can let them affect its result.
    */
   *visibleIn(range: KeyRange, onHidden: OnHidden): Generator<[key: string, record: Uint8Array], undefined> {
     const isVisible = (record: Uint8Array, key: string): boolean => this.isVisible(record, key);
     const scanPart = (part: KeyRange): Iterable<ScannedKey> => this.storedIn(part);
-    const entries = this.#skipsHidden
-      ? this.#hidden.scan(range, false, scanPart, isVisible)
-      : scanPart(range);
+    const entries = this.#hidden.scan(range, false, scanPart, isVisible);
     let passed = 0;
     for (const entry of entries as Iterable<[string, Uint8Array]>) {
       if (isVisible(entry[1], entry[0])) yield entry;
@@ -421,11 +407,11 @@ export class KeySpace {
   #skipTo(version: number): void {
     this.#skippedVersions += version - this.#version;
     this.#version = version;
-    this.#changes.restart(version);
-    if (supports(this.#release(), 'history')) this.beginHistory();
+    this.#changes.dropThrough(version);
+    this.beginHistory();
   }
 
-  /** Starts recording the history of keys. */
+  /** Starts a new, empty history at the current state. */
   beginHistory(): void {
     this.#history.begin(this.state);
   }
@@ -501,10 +487,6 @@ export class KeySpace {
     return recordVersion(record) < this.#flushedThrough;
   }
 
-  get #skipsHidden(): boolean {
-    return supports(this.#release(), 'hiddenRecordsSkipped');
-  }
-
   #nameTransaction(record: Uint8Array): void {
     const { after, last } = this.#transaction;
     const version = recordVersion(record);
@@ -562,8 +544,7 @@ export class KeySpace {
   /** Records a change and returns its version. */
   #change(type: KeyChangeType, key: string, record: Uint8Array | null, old: Uint8Array | undefined): number {
     this.#version++;
-    if (!this.#history.isOn) this.#changes.append(this.#version, type as ChangeType, key, record);
-    else if (type === 'flush') this.#history.append(type, '', old);
+    if (type === 'flush') this.#history.append(type, '', old);
     else this.#history.append(type, this.#recordKey(key), old, this.#isBrief(key, old, record));
     this.#onChange(this.#version, key);
     return this.#version;
@@ -582,15 +563,9 @@ export class KeySpace {
     const fieldCount = expiringFieldsIn(record);
     if (fieldCount > 0) this.expiringWrites += Math.max(0, fieldCount - expiringFieldsIn(old));
     const before = old === undefined ? 0 : recordLease(old);
-    if (lease !== before) this.#leases.move(key, before, lease, memberOf(record, isLock));
+    if (lease !== before) this.#leases.move(key, before, lease, isLock ? member.lock : member.other);
     this.#hash.replaceRecord(key, old, record);
-    if (
-      !this.#redis.isOn &&
-      old === undefined &&
-      key.startsWith(REDIS_PREFIX) &&
-      supports(this.#release(), 'redis')
-    )
-      this.turnOnRedis();
+    if (!this.#redis.isOn && old === undefined && key.startsWith(REDIS_PREFIX)) this.turnOnRedis();
     if (this.#redis.isOn && this.#redis.replaced(key, old, record)) this.hasNewDeadlines = true;
     // Write last, because the storage may overwrite `old` in place.
     if (record === undefined) this.#storage.delete(this.#recordKey(key));
@@ -604,12 +579,3 @@ export class KeySpace {
 
 const expiringFieldsIn = (record: Uint8Array | undefined): number =>
   (record && fieldTimesOf(record))?.count ?? 0;
-
-/**
- * Returns the value for the key's lease index entry. It must match release 1 for as long as such servers may
- * be members.
- */
-const memberOf = (record: Uint8Array | undefined, isLock: boolean): Uint8Array => {
-  if (record === undefined || !hasHistory(record)) return member.unspecified;
-  return isLock ? member.lock : member.other;
-};

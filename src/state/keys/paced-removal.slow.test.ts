@@ -13,8 +13,11 @@ import { soak } from '#test/support/full.js';
 const many = (count: number, more: Parameters<typeof set>[2], prefix = 'k'): Op[] =>
   Array.from({ length: count }, (_, i) => set(`${prefix}${100 + i}`, 'x', more));
 
+/** No key is removed at once, as if there were too many. */
+const PACED: Partial<KvOptions> = { expiredKeysMax: 10, eagerKeysMax: 0 };
+
 test('keys that expire together disappear together, and are removed in batches with pauses in between', () => {
-  const opened = open({ expiredKeysMax: 10 });
+  const opened = open(PACED);
   const { machine } = opened;
   new Client(machine).batch(0, many(35, { ttlMs: 50 }));
   const removed: [number, number][] = [];
@@ -35,7 +38,7 @@ test('keys that expire together disappear together, and are removed in batches w
 });
 
 test('keys that expire in quick succession are removed no faster than those that expire together', () => {
-  const { machine } = open({ expiredKeysMax: 10 });
+  const { machine } = open(PACED);
   const client = new Client(machine);
   for (let i = 0; i < 100; i++) {
     client.batch(0, many(3, { ttlMs: 1_000 + i }, `${i} `));
@@ -45,7 +48,7 @@ test('keys that expire in quick succession are removed no faster than those that
 });
 
 test('revoking a lease that was just filled does not enlarge the removal batch', () => {
-  const { machine } = open({ expiredKeysMax: 10 });
+  const { machine } = open(PACED);
   const client = new Client(machine);
   const { lease = 0 } = client.do(0, { op: 'lease-grant', ttlMs: 1_000 });
   client.batch(0, many(100, { lease }));
@@ -55,7 +58,7 @@ test('revoking a lease that was just filled does not enlarge the removal batch',
 });
 
 test('removal keeps up with the write rate, so the backlog of expired keys stays bounded', () => {
-  const { machine } = open({ expiredKeysMax: 10 });
+  const { machine } = open(PACED);
   const client = new Client(machine);
   let most = 0;
   for (let stampMs = 0; stampMs < 10_000; stampMs += 10) {
@@ -70,7 +73,7 @@ test('removal keeps up with the write rate, so the backlog of expired keys stays
 });
 
 test('a lease with many keys does not delay the expiry of a lock on another lease', () => {
-  const { machine } = open({ expiredKeysMax: 10 });
+  const { machine } = open(PACED);
   const client = new Client(machine);
   const grant: Op = { op: 'lease-grant', ttlMs: 50 };
   const [large, small] = client.batch(0, [grant, { ...grant, ttlMs: 60 }]).map(({ lease }) => lease ?? 0);
@@ -85,7 +88,7 @@ test('a lease with many keys does not delay the expiry of a lock on another leas
 });
 
 test('a removal batch of large values stops at its byte limit', () => {
-  const { machine } = open({ expiredBytesMax: 3_000 });
+  const { machine } = open({ expiredBytesMax: 3_000, eagerKeysMax: 0 });
   const client = new Client(machine);
   client.batch(
     0,
@@ -106,7 +109,8 @@ const ops = allOps({
   version: fc.constant(1_000_000),
   by: fc.constantFrom(1n, 9n),
   lease: fc.constantFrom(1, 2, 3, 4),
-});
+  // A transaction compares and returns versions.
+}).filter(({ op }) => op !== 'transaction');
 
 const step = fc.record({
   laterMs: fc.constantFrom(0, 0, 1, 4, 10, 30),
@@ -145,7 +149,7 @@ test('the pace of removal is invisible to readers, writers and watchers, even ac
   const options: Partial<KvOptions> = { sessionTtlMs: 1e12, purgedRecordsMax: 1 };
   let waited = 0;
   const property = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
-    const slow: Partial<KvOptions> = { ...options, expiredKeysMax: 1 };
+    const slow: Partial<KvOptions> = { ...options, expiredKeysMax: 1, eagerKeysMax: 0 };
     const atOnce = open(options).machine;
     const steady = open(slow).machine;
     let restarting: Opened = open(slow);

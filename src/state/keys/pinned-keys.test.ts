@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { bytes, Client, expire, open, set } from '#test/support/state/kv.js';
+import { bytes, Client, expire, open, set, run, type Opened } from '#test/support/state/kv.js';
 import type { KvStateMachine } from '../machine/machine.ts';
 import { MemoryStorage } from '../values/memory-storage.ts';
 import { defaultKvOptions } from '../options.ts';
@@ -58,32 +58,41 @@ test('ranges are paginated within their bounds in both directions', () => {
   assert.equal(machine.range({ ...all, bytesMax: 1 }).entries.length, 1);
 });
 
+/** A restarted server does not know where the hidden records are, so its first scan cannot skip them. */
+function restarted({ machine, storage }: Opened): KvStateMachine {
+  machine.save();
+  return open({}, storage.copy()).machine;
+}
+
 test('a page examines a bounded number of records even if all were flushed', () => {
-  const { machine } = open({ purgedRecordsMax: 1 });
+  const opened = open({ purgedRecordsMax: 1 });
+  const { machine } = opened;
   const client = new Client(machine);
   client.batch(
     0,
     Array.from({ length: 5_000 }, (_, i) => set(`k${i}`, 'x')),
   );
   client.batch(0, [{ op: 'flush' }, set('z', 'y')]);
-  const first = machine.range(all);
+  const first = restarted(opened).range(all);
   assert.deepEqual(first.entries, []);
   assert.notEqual(first.next, null);
   assert.deepEqual(readAll(machine, all), ['z=y@5002']);
 });
 
 test('a page skips a bounded number of bytes, and the next page continues after them', () => {
-  const { machine } = open({ purgedRecordsMax: 1 });
+  // Skipping a value in a value file reads nothing.
+  const opened = open({ purgedRecordsMax: 1, separatedBytesMin: Infinity });
+  const { machine } = opened;
   const client = new Client(machine);
   const value = 'x'.repeat(1024 * 1024);
   const names = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5', 'k6', 'k7', 'k8'];
   for (const name of names) client.do(0, set(name, value));
   client.batch(0, [{ op: 'flush' }, set('a', 'y'), set('z', 'y')]);
-  const up = machine.range(all);
+  const up = restarted(opened).range(all);
   assert.deepEqual([shown(up), up.next], [['a=y@11'], 'k3\0']);
-  const down = machine.range({ ...all, reverse: true });
+  const down = restarted(opened).range({ ...all, reverse: true });
   assert.deepEqual([shown(down), down.next], [['z=y@12'], 'k5']);
-  const middle = machine.range({ ...all, start: 'k3\0' });
+  const middle = restarted(opened).range({ ...all, start: 'k3\0' });
   assert.deepEqual([middle.entries, middle.next], [[], 'k7\0']);
   assert.deepEqual(readAll(machine, all), ['a=y@11', 'z=y@12']);
   assert.deepEqual(readAll(machine, { ...all, reverse: true }), ['z=y@12', 'a=y@11']);
@@ -110,6 +119,8 @@ test('a pin is isolated from later changes until it is released', () => {
   assert.equal(pin.get('d'), undefined);
   assert.deepEqual([pin.version, later.version], [4, 7]);
   later.end('enough');
+  assert.deepEqual(readAll(later, all), ['a=2@5', 'b=1@2', 'c=1@3', 'd=2@6'], 'the history takes over');
+  run(machine, { command: 'compact', version: machine.version }, 1_000);
   assert.throws(() => later.range(all), { code: 'SNAPSHOT_EXPIRED', message: /enough/ });
   assert.deepEqual(readAll(pin, all), before, 'the records kept by the newer pin pass to the older one');
   pin.end('enough');
@@ -174,7 +185,8 @@ test('any number of pins, created and released in any order, each show the keys 
   });
   const seen = (machine: Pick<KvStateMachine, 'get'>): unknown => keys.map((key) => machine.get(key));
   const property = fc.property(fc.array(step, { maxLength: 50, size: 'max' }), query, (steps, query) => {
-    const { machine } = open({ purgedRecordsMax: 1 });
+    const opened = open({ purgedRecordsMax: 1 });
+    const { machine } = opened;
     const client = new Client(machine);
     const pins: { pin: KeyPin; seen: unknown; scanned: string[] }[] = [];
     let stampMs = 0;
@@ -201,7 +213,6 @@ test('any number of pins, created and released in any order, each show the keys 
 test('a server with little memory keeps few records for a pin, and reads the others from the history', () => {
   const requestMemoryBytes = 400_000;
   const { machine } = open({ requestMemoryBytes });
-  machine.upgrade(2, 0);
   const client = new Client(machine);
   const keys = Array.from({ length: 400 }, (_, i) => `k${i}`);
   for (const key of keys) client.do(1, set(key, 'x'.repeat(900)));

@@ -17,7 +17,7 @@ import type { Op } from '../../api/ops.ts';
 import type { OpResult } from '../../api/replies.ts';
 import { byTier } from '#test/support/full.js';
 
-/** A release 2 state machine that counts two keys per batch. */
+/** A state machine that counts two keys per batch. */
 class Bench {
   opened: Opened = open({ purgedRecordsMax: 2, expiredKeysMax: 1, sessionTtlMs: 1e12 });
   readonly client: Client;
@@ -25,7 +25,6 @@ class Bench {
 
   constructor() {
     this.client = new Client(this.machine);
-    this.machine.upgrade(2, 0);
     this.settle();
   }
 

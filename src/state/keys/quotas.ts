@@ -35,9 +35,9 @@ export interface Quota {
   cursor: string | null;
   /** The log time at which the next batch of keys is counted. */
   dueMs: number;
-  /** The version of a range tombstone over the whole prefix. Older records are not counted. From release 3. */
+  /** The version of a range tombstone over the whole prefix. Older records are not counted. */
   countsFrom?: number;
-  /** Present if the limits have an eviction policy. From release 5. */
+  /** Present if the limits have an eviction policy. */
   readonly eviction?: EvictionState;
 }
 
@@ -109,7 +109,7 @@ export class Quotas {
   evicting: readonly EvictingQuota[] = [];
   /** Those of them that also have a limit. A policy alone, as Redis allows it, evicts nothing. */
   caches: readonly EvictingQuota[] = [];
-  /** The bytes of evictable keys that each cache can keep while the disks are short of space, or 0 for no limit. From release 6. */
+  /** The bytes of evictable keys that each cache can keep while the disks are short of space, or 0 for no limit. */
   readonly diskLimit: MetadataEntry<number>;
   /** The prefixes of the quotas that turn the history off. */
   withoutHistory: readonly string[] = [];

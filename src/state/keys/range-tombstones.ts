@@ -38,7 +38,7 @@ export function isHiddenBy(list: readonly RangeTombstone[], key: string, record:
 export const savedTombstones = (state: Pick<StateStorage, 'get'>): readonly RangeTombstone[] =>
   (readMetadata<Saved>(state, NAME) ?? EMPTY).list;
 
-/** The deletions of large ranges whose records are still stored. From release 3; see docs/adr/0032-a-revision-is-one-state.md. */
+/** The deletions of large ranges whose records are still stored. See docs/adr/0032-a-revision-is-one-state.md. */
 export class RangeTombstones {
   readonly #storage: StateStorage;
   readonly #history: History;

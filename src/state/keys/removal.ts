@@ -18,7 +18,7 @@ export interface RemovalState {
   readonly removalDueMs: number;
   /**
    * The log time since which there has been a backlog of expired keys, or 0 if there is none. The exact time
-   * is unused, but the state hash covers it and must match release 1 servers.
+   * is unused, but the state hash covers it.
    */
   readonly waitingSinceMs: number;
   /** The log time of a delayed flush, or 0 if there is none. */

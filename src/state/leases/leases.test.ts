@@ -76,11 +76,10 @@ test('a keep-alive restarts the TTL of a lease from the timestamp of its entry',
   assert.deepEqual(client.do(199, keepAlive(lease)), notFound);
 });
 
-/** A machine at release 3, and a function that reports an outage between two log times and returns a lease's new end. */
+/** A machine, and a function that reports an outage between two log times and returns a lease's new end. */
 function withOutages() {
   const opened = open();
   const { machine } = opened;
-  machine.upgrade(3, 0);
   const outage = (
     lease: number,
     lastStampMs: number,
@@ -132,16 +131,6 @@ test('an outage revives no lease that was revoked, or that a write could have se
   assert.equal(machine.leaseCount, 1);
 });
 
-test('before release 3, an outage changes nothing', () => {
-  const { machine } = open();
-  machine.upgrade(2, 0);
-  const lease = granted(new Client(machine), 0, 100);
-  assert.deepEqual(run(machine, { command: 'resume', lastStampMs: 0, durationMs: 50 }, 50), {
-    status: 'malformed',
-  });
-  assert.equal(machine.lease(lease)?.expiresAtMs, 100);
-});
-
 test('a write treats an expired lease as ended and its keys as absent', () => {
   const { machine, storage } = open();
   const client = new Client(machine);
@@ -166,7 +155,7 @@ test('a write treats an expired lease as ended and its keys as absent', () => {
 });
 
 test('revoking a lease hides all its keys from reads and writes immediately', () => {
-  const opened = open({ expiredKeysMax: 4 });
+  const opened = open({ expiredKeysMax: 4, eagerKeysMax: 0 });
   const { machine } = opened;
   const client = new Client(machine);
   const lease = granted(client, 0, 1_000);
@@ -175,7 +164,7 @@ test('revoking a lease hides all its keys from reads and writes immediately', ()
     Array.from({ length: 10 }, (_, i) => set(`k${i}`, 'x', { lease })),
   );
   assert.deepEqual(client.do(5, revoke(lease)), ok);
-  assert.equal(machine.version, 10, 'no key was touched');
+  assert.equal(machine.version, 11, 'one change has hidden the keys');
   assert.equal(machine.get('k0'), undefined);
   assert.equal(machine.lease(lease), undefined);
   assert.deepEqual(client.do(5, revoke(lease)), notFound);
@@ -192,7 +181,7 @@ test('revoking a lease hides all its keys from reads and writes immediately', ()
 });
 
 test('leased keys beyond the limit of one expire command are hidden, and removed by later commands', () => {
-  const { machine } = open({ expiredKeysMax: 3 });
+  const { machine } = open({ expiredKeysMax: 3, eagerKeysMax: 0 });
   const client = new Client(machine);
   const lease = granted(client, 0, 50);
   const other = granted(client, 0, 60);
@@ -297,7 +286,7 @@ test('a leader change neither extends nor shortens a lease, because only log tim
       return reply.status === 'ok' ? reply.results[0]?.status : reply.status;
     });
     assert.deepEqual(statuses, ['ok', 'ok', 'ok', 'lease-not-found']);
-    assert.equal(machine.nextDeadlineMs(), 1_249);
+    assert.deepEqual([machine.leaseCount, machine.keyCount], [0, 0]);
   }
   assert.equal(led.machine.stateHash(), follower.machine.stateHash());
 });
@@ -322,7 +311,6 @@ test('a flush removes the keys of a lease but keeps the lease', () => {
 test('a client-chosen lease name is unique among live leases and is never assigned as an id', () => {
   const opened = open();
   const { machine } = opened;
-  machine.upgrade(2, 0);
   const client = new Client(machine);
   const name = 2n ** 63n - 1n;
   const named = (name: bigint, ttlMs = 100): Op => ({ op: 'lease-open', name, ttlMs });
@@ -366,22 +354,18 @@ test('a lease survives encoding with any combination of optional fields', async 
   );
 });
 
-test('a client name in the log must be valid, and requires cluster version 3', () => {
-  const decodes = (clientName: string, release: number): boolean => {
+test('a client name in the log must be valid', () => {
+  const decodes = (clientName: string): boolean => {
     const ops = [{ op: 'lease-grant', ttlMs: 100, clientName } as const];
     const bytes = encodeCommand({ command: 'batch', session: 1, number: 1, lowest: 1, atomic: false, ops });
-    return decodeCommand(bytes, release) !== null;
+    return decodeCommand(bytes) !== null;
   };
-  assert.deepEqual(
-    [1, 2, 3].map((release) => decodes('mailer', release)),
-    [false, false, true],
-  );
-  for (const name of ['x'.repeat(129), 'a\nb', '\xe9']) assert.equal(decodes(name, 3), false);
+  assert.equal(decodes('mailer'), true);
+  for (const name of ['x'.repeat(129), 'a\nb', '\xe9']) assert.equal(decodes(name), false);
 });
 
 test('a lease keeps its client name through renewals and a restart', () => {
   const { machine, storage } = open();
-  for (const release of [2, 3]) machine.upgrade(release, 0);
   const client = new Client(machine);
   const { lease = 0 } = client.do(0, { op: 'lease-grant', ttlMs: 100, clientName: 'mailer' });
   client.do(50, keepAlive(lease));

@@ -26,9 +26,9 @@ export interface Lease {
   readonly owner: number;
   /** The name chosen by the client, from 1 to 2^64 − 1. If absent, the id serves as the name. */
   readonly name?: bigint;
-  /** Set if the lease has had its grace period since it was last renewed. From release 3. */
+  /** Set if the lease has had its grace period since it was last renewed. */
   readonly hadGrace?: true;
-  /** The name of the client that created the lease. From release 3. */
+  /** The name of the client that created the lease. */
   readonly clientName?: string;
 }
 

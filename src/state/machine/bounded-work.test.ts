@@ -6,7 +6,7 @@ import { StateBackup } from '../backup/backup.ts';
 import { heldAt } from '#test/support/state/backup/backup.js';
 import { checkSaved, Client, expire, open, type Opened, run, set } from '#test/support/state/kv.js';
 import type { Op } from '../../api/ops.ts';
-import { assertError, Redis } from '#test/support/state/redis/redis.js';
+import { Redis } from '#test/support/state/redis/redis.js';
 import type { TransactionRequest } from '../../api/transaction.ts';
 
 /** Returns the number of entries that the storage's scans yield during an action. */
@@ -58,14 +58,6 @@ test('the first Redis request does not scan the keys that were loaded or restore
   }
 });
 
-test('a key under the Redis prefix starts no Redis state before release 3', () => {
-  const opened = open();
-  opened.machine.upgrade(2, 0);
-  fill(new Client(opened.machine), puts('redis/0/', 1));
-  checkSaved(opened);
-  assert.equal(opened.storage.get('vredis'), undefined);
-});
-
 test('Redis commands do not scan the records that an earlier flush has left', () => {
   for (const flush of [
     (redis: Redis) => redis.call('flushdb'),
@@ -85,15 +77,6 @@ test('Redis commands do not scan the records that an earlier flush has left', ()
     assert.equal(redis.opened.machine.keyCount, 0);
     checkSaved(redis.opened);
   }
-});
-
-test('hidden records count against the work limit of a Redis request at release 3', () => {
-  const redis = new Redis({}, 3);
-  fill(redis.client, puts('redis/0/', 3_000));
-  redis.client.do(1, deleteAll);
-  redis.call('set', 'later', '1');
-  assert.deepEqual(redis.call('keys', '*'), ['later']);
-  assertError(redis.block(Array<string>(200).fill('keys *')), /work limit/);
 });
 
 const ALL = { start: '', end: null };
@@ -152,20 +135,15 @@ test('a SCAN outside the log returns a cursor instead of passing all expired key
   assert.notEqual(cursor, '0');
 });
 
-test('hidden records count against the scan limit of conditions only at release 3', () => {
+test('hidden records do not count against the scan limit of conditions', () => {
   const range = { start: '', end: null };
   const conditions = Array.from(
     { length: 101 },
     () => ({ range, by: 'changes', relation: 'equal', operand: 0 }) as const,
   );
-  const statuses = [2, 3, 4].map((release) => {
-    const { machine } = open();
-    machine.upgrade(release, 0);
-    const client = new Client(machine);
-    fill(client, [...puts('key-', 1_000), { op: 'flush' }]);
-    return client.do(1, transaction({ conditions })).status;
-  });
-  assert.deepEqual(statuses, ['ok', 'too-large', 'ok']);
+  const client = new Client(open().machine);
+  fill(client, [...puts('key-', 1_000), { op: 'flush' }]);
+  assert.equal(client.do(1, transaction({ conditions })).status, 'ok');
 });
 
 test('the pages that are removed with their collections count against the limits of an entry', () => {

@@ -66,7 +66,6 @@ export class BulkLoad {
   readonly #earlierSettings: SettingChanges;
   readonly #work = new Work(() => undefined);
   readonly #recordOptions: RecordOptions = {
-    hasHistory: true,
     isAtomic: false,
     allocate: transientRecords(),
   };
@@ -114,7 +113,7 @@ export class BulkLoad {
 
   /** Runs commands as one block. With `isWrite`, they are allowed to change keys, and an error aborts them all. See `RedisExecutor.run`. */
   run(database: number, commands: Commands, isWrite: boolean): OpResult {
-    const { txn, redisExecutor, history, access, release } = this.#parts;
+    const { txn, redisExecutor, history, access } = this.#parts;
     const request: RedisRequest = {
       ...{ database, resp: 2, watched: [], origin: { ...NO_ORIGIN, user: this.#user } },
       commands: isWrite ? [[IMPORT.apply, TOKEN], ...commands] : commands,
@@ -126,7 +125,7 @@ export class BulkLoad {
     };
     txn.renewBudgets();
     redisExecutor.beginEntry(0);
-    txn.open(batch, history.stampMs, release());
+    txn.open(batch, history.stampMs);
     txn.replySpace = null;
     return runBatch(txn, batch, null, null)[0] as OpResult;
   }

@@ -35,11 +35,10 @@ test('only the log decides whether writes that add data are refused, and a resta
   assert.equal(client.do(5, set('new', '')).status, 'ok');
 });
 
-test('the flag of a nearly full disk survives its encoding, and is malformed before release 4', () => {
+test('the flag of a nearly full disk survives its encoding', () => {
   for (const more of [{}, { scans: false, oldest: 1, purges: 2, oldestRedis: 3 }] as const) {
     const command = { command: 'expire', isNearlyFull: false, ...more } as const;
     assert.deepEqual(decodeCommand(encodeCommand(command)), command);
-    assert.equal(decodeCommand(encodeCommand(command), 3), null);
   }
 });
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import type { Command } from '../commands.ts';
-import type { KvStateMachine } from './machine.ts';
-import { bytes, checkSaved, Client, open, run, set } from '#test/support/state/kv.js';
+import { KvStateMachine } from './machine.ts';
+import { append, bytes, checkSaved, Client, expire, open, remove, run, set } from '#test/support/state/kv.js';
 import type { OpParts } from '#test/support/state/op-arbitraries.js';
 import { allOps, keyOps } from '#test/support/state/op-arbitraries.js';
 import { MemoryStorage } from '../values/memory-storage.ts';
@@ -159,7 +159,7 @@ test('the random logs cover every reply and result status', async () => {
     'window-full',
   ];
   const statuses = ['ok', 'deleted', 'not-found', 'version-mismatch', 'exists', 'too-large', 'not-applied'];
-  statuses.push('not-a-number', 'fenced', 'lease-not-found', 'too-many-leases', 'won');
+  statuses.push('not-a-number', 'fenced', 'lease-not-found', 'too-many-leases', 'won', 'deferred');
   const expected = [...replies, 'too-many-sessions', ...statuses.map((status) => `result ${status}`)];
   assert.deepEqual([...seen].toSorted(), expected.toSorted());
 });
@@ -230,4 +230,54 @@ test('a write looks up its key once, whether or not the key exists', () => {
     client.do(1, set('old', 'value'));
     assert.equal(storage.looks, 2, when);
   }
+});
+
+test('every change to a key produces one event with its version', () => {
+  const { machine } = open();
+  const ops = [
+    set('a', '1', { flags: 3 }),
+    append('a', '2'),
+    set('b', '1', { ttlMs: 5 }),
+    remove('a'),
+    remove('a'),
+  ];
+  new Client(machine).batch(0, ops);
+  expire(machine, 5);
+  const events = machine.past.changes(1, 100);
+  assert(events !== 'compacted');
+  const shown = events.map(({ version, type, key, record }) => {
+    const value =
+      record === null ? '' : ` ${Buffer.from(record.value).toString()} ${record.flags}/${record.version}`;
+    return `${version} ${type} ${key}${value}`;
+  });
+  assert.deepEqual(shown, ['1 put a 1 3/1', '2 put a 12 3/2', '3 put b 1 0/3', '4 delete a', '5 expire b']);
+});
+
+test('a machine that has not been loaded answers like an empty one, and does not touch the files', (t) => {
+  const saved = open();
+  new Client(saved.machine).do(0, set('a', '1'));
+  checkSaved(saved);
+  const calls = (['names', 'open', 'remove'] as const).map(
+    (name) => t.mock.method(saved.storage.files, name).mock,
+  );
+  const machine = new KvStateMachine(saved.storage, {}, { bytesMax: 2 ** 24, msMax: 1_000 });
+  for (const part of [
+    machine,
+    machine.space,
+    machine.past,
+    machine.revisions,
+    machine.access,
+    machine.memory,
+  ])
+    for (const name of Object.getOwnPropertyNames(Object.getPrototypeOf(part))) Reflect.get(part, name);
+  const answers = (it: KvStateMachine): unknown[] => [
+    ...[it.version, it.oldestVersion, it.stateHash(), it.nextDeadlineMs(), it.leaseName(1)],
+    ...[it.past.safeFrom, it.past.versionAt(1), it.past.madeAtMs(1), it.past.changes(1, 1)],
+    ...[it.revisions.oldestWatchable(), it.space.bytesInUse, it.get('b', { at: 0 })],
+  ];
+  assert.deepEqual(answers(machine), answers(open().machine));
+  assert.deepEqual(
+    calls.map((mock) => mock.callCount()),
+    [0, 0, 0],
+  );
 });

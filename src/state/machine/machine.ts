@@ -3,6 +3,7 @@ import { withTexts, type BackupReport, type RestoreOrigin } from '../../api/back
 import type { RestoreStatus } from '../../api/restore-status.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { assert } from '../../base/assert.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { OLDEST_RELEASE, supports } from '../../common/releases.ts';
 import type { AccessView } from '../access/access.ts';
 import type { Alarms } from '../cluster/alarms.ts';
@@ -28,13 +29,7 @@ import { Listings } from './listings.ts';
 import type { KeyObserver } from '../keys/key-observer.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import type { Lease } from '../leases/leases.ts';
-import {
-  type StateHeader,
-  hashedCounters,
-  loadChanges,
-  loadHeader,
-  saveHeader,
-} from '../saved/state-header.ts';
+import { type StateHeader, hashedCounters, loadHeader, saveHeader } from '../saved/state-header.ts';
 import type { BatchCommand } from '../../api/ops.ts';
 import { type KvOptions, defaultKvOptions } from '../options.ts';
 import { createParts, type Parts } from './parts.ts';
@@ -57,7 +52,7 @@ import { withOutcomes } from '../../api/transaction-codec.ts';
 
 /**
  * The replicated key-value state machine. Its only inputs are commands and the timestamps of their entries,
- * which never decrease. Records live in the storage. Sessions, the change log and counters are kept in memory
+ * which never decrease. Records live in the storage. Sessions and counters are kept in memory
  * between `load` and `save`.
  */
 export class KvStateMachine implements StateMachine<Reply> {
@@ -125,7 +120,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly memory: Omit<MemberMemory, 'load' | 'set'>;
   readonly #prefetch: StatePrefetch | null;
 
-  /** The state is empty until `load`. */
+  /** The state is empty until `load`. Before that, it can only be inspected, which does not touch the storage's files. */
   constructor(storage: StateStorage, options: Partial<KvOptions> = {}, limits: HistoryLimits = ENDLESS) {
     const parts = createParts(storage, { ...defaultKvOptions, ...options }, limits, {
       release: () => this.#release,
@@ -140,7 +135,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.redis = parts.redisExecutor;
     this.records = parts.keys;
     this.past = new PastReads(parts);
-    this.revisions = new Revisions(parts.past, this);
+    this.revisions = new Revisions(parts.past, parts.keys);
     this.withheld = parts.withheld;
     this.eviction = parts.eviction;
     this.listings = new Listings(parts.storage, parts.leases, parts.sessions);
@@ -365,9 +360,8 @@ export class KvStateMachine implements StateMachine<Reply> {
     return keys.flushedCount + keys.tombstones.list.length + redis.pages.discardedCount > 0;
   }
 
-  /** True if the history of keys is kept, as it is from release 2 on. */
   get hasHistory(): boolean {
-    return this.#parts.history.isOn;
+    return this.#parts.history.main.isOn;
   }
 
   /** The lowest version at which all keys can be read, and whose change is available with its previous record. */
@@ -386,8 +380,7 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   /** Pins the keys as of the last applied entry, for reads that span event-loop iterations. See `PinnedKeys`. */
   pin(): KeyPin {
-    const pin = this.#parts.keys.pin();
-    return this.#parts.history.isOn ? lastingPin(pin, this.#parts.past) : pin;
+    return lastingPin(this.#parts.keys.pin(), this.#parts.past);
   }
 
   /** The number of open pins and the bytes that they hold. */
@@ -518,7 +511,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.sessions.recorded(session, number);
   }
 
-  /** The accounted size of the changes kept in memory. */
+  /** The memory that the changes of release 1 take. See `ChangeLog`. */
   get changeLogBytes(): number {
     return this.#parts.changes.bytes;
   }
@@ -533,8 +526,8 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   save(bytesMax = Infinity): boolean {
-    if (!this.#parts.changes.save(bytesMax) || !this.#parts.redis.pages.save(bytesMax)) return false;
-    if (!this.#parts.keys.expiry.save(bytesMax)) return false;
+    this.#parts.changes.save();
+    if (!this.#parts.redis.pages.save(bytesMax) || !this.#parts.keys.expiry.save(bytesMax)) return false;
     const { main, redis } = this.#parts.history;
     if (!this.#parts.storage.separate(bytesMax, main.start, redis.start)) return false;
     this.#parts.sessions.save();
@@ -552,8 +545,10 @@ export class KvStateMachine implements StateMachine<Reply> {
   load(): void {
     this.#parts.storage.load();
     const header = loadHeader(this.#parts.storage);
-    this.#parts.storage.isOn = supports(header.release, 'valueFiles');
-    this.#parts.storage.retainsHeads = supports(header.release, 'unreadValues');
+    if (header.release < OLDEST_RELEASE) {
+      const message = `the key-value state unexpectedly has cluster version ${header.release}: rebuild this server from the others`;
+      throw new KvraftError('STORE_DAMAGED', message);
+    }
     this.#stampMs = 0;
     this.changedIndex = Infinity;
     this.#parts.hash.restore(header.sums);
@@ -566,7 +561,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#release = header.release;
     this.#parts.sessions.load(header.lastSession);
     this.#parts.restore.load();
-    loadChanges(this.#parts.changes, header);
+    this.#parts.changes.load(header.changesCompactedThrough);
     this.#parts.history.load(header, header.historyFrom);
     this.#parts.access.load();
     this.#parts.quotas.load();
@@ -594,7 +589,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   deadlineCommand(nowMs = this.#stampMs): Uint8Array {
-    return encodeCommand(this.#parts.maintenance.command(nowMs, this.#release));
+    return encodeCommand(this.#parts.maintenance.command(nowMs));
   }
 
   resumeCommand(outage: Outage, isBehind: boolean): Uint8Array | null {
@@ -652,9 +647,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     const { clock, redis, expiryMigration, atomicRemoval } = this.#parts;
     if (clock.epochMs === null && redis.isOn) expiryMigration.begin(stampMs);
     const offsets = clock.after(reading, this.epochMs, stampMs);
-    const setback = supports(this.#release, 'clockSetbacks')
-      ? clock.setbackAfter(offsets, reading, stampMs)
-      : null;
+    const setback = clock.setbackAfter(offsets, reading, stampMs);
     atomicRemoval.moveClock(offsets, reading.epochMsMax, stampMs, setback);
     return { status: 'noted' };
   }
@@ -663,8 +656,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     // The sender may have lost the permission since the command was authorized.
     if ((command.access ?? 0) !== this.#parts.access.version) return { status: 'access-changed' };
     if (command.command !== 'compact') return this.#parts.restore.run(command, stampMs);
-    const versionMax = this.version + Number(supports(this.#release, 'fullCompaction'));
-    if (command.version <= versionMax) this.#parts.known.compactOnRequest(command.version);
+    if (command.version <= this.version + 1) this.#parts.known.compactOnRequest(command.version);
     if (!this.withheld.isEmpty) this.#parts.sessions.forgetOverdueValues(stampMs);
     return { status: 'compacted', version: this.oldestVersionIn('main') };
   }
@@ -693,14 +685,14 @@ export class KvStateMachine implements StateMachine<Reply> {
     const admission = sessions.admit(session, number, lowest, stampMs, isServer);
     if (admission.verdict === 'repeated') {
       const { results } = admission;
-      const isDeferred = results.length === 0 && supports(this.#release, 'boundedReplies');
+      const isDeferred = results.length === 0;
       return {
         status: 'ok',
         results: isDeferred ? ops.map(() => failed('deferred')) : withOutcomes(ops, results),
       };
     }
     if (admission.verdict !== 'execute') return { status: admission.verdict };
-    if (!txn.open(batch, stampMs, this.#release)) return { status: 'access-changed' };
+    if (!txn.open(batch, stampMs)) return { status: 'access-changed' };
     txn.replySpace = isServer ? null : sessions.spaceFor(session, ops.length, stampMs);
     const results = runBatch(txn, batch, this.gate, this.timer);
     sessions.record(session, number, results, stampMs, isServer);

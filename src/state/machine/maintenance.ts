@@ -1,4 +1,3 @@
-import { supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { Access } from '../access/access.ts';
 import type { AtomicRemoval } from '../keys/atomic-removal.ts';
@@ -10,8 +9,8 @@ import type { FileSpace } from './file-space.ts';
 import type { History } from '../history/history.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import type { KnownChanges } from '../past/known-changes.ts';
-import type { ExpiryMigration } from '../legacy/expiry-migration.ts';
-import type { Migration } from '../legacy/migration.ts';
+import type { ExpiryMigration } from '../keys/expiry-migration.ts';
+import type { Migration } from '../keys/record-migration.ts';
 import type { MetadataEntry } from '../format/metadata.ts';
 import type { KvOptions } from '../options.ts';
 import type { Quotas } from '../keys/quotas.ts';
@@ -95,9 +94,8 @@ export class Maintenance {
     return nextMs === Infinity ? null : nextMs;
   }
 
-  /** Builds the expire command for log time `nowMs` at this cluster version. */
-  command(nowMs: number, release: number): ExpireCommand {
-    if (!supports(release, 'extendedCommands')) return { command: 'expire' };
+  /** Builds the expire command for log time `nowMs`. */
+  command(nowMs: number): ExpireCommand {
     const { history, removal, space, eviction, diskLimit } = this.#parts;
     const changeBytesMax = this.#parts.changeLimit.due;
     const purgesLess = removal.nextPurgeMs !== null && nowMs < this.writtenMs + QUIET_AFTER_MS;

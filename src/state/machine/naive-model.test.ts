@@ -8,7 +8,6 @@ import type { KvStateMachine } from './machine.ts';
 import { NaiveModel } from '#test/support/state/naive-model.js';
 import { allOps, keyOps } from '#test/support/state/op-arbitraries.js';
 import type { OpParts } from '#test/support/state/op-arbitraries.js';
-import { tooNew } from '../../api/operations.ts';
 import type { KvOptions } from '../options.ts';
 import type { OpResult } from '../../api/replies.ts';
 import { encodeResult } from '../../api/transaction-codec.ts';
@@ -34,11 +33,11 @@ const batch = fc.record({
   batch: fc.oneof(
     fc.record({
       atomic: fc.constant(false),
-      ops: fc.array(allOps(parts, RELEASE), { maxLength: 4, size: 'max' }),
+      ops: fc.array(allOps(parts), { maxLength: 4, size: 'max' }),
     }),
     fc.record({
       atomic: fc.constant(true),
-      ops: fc.array(keyOps(parts, RELEASE), { maxLength: 4, size: 'max' }),
+      ops: fc.array(keyOps(parts), { maxLength: 4, size: 'max' }),
     }),
   ),
   /** A fence on the key's current version, minus `off`. */
@@ -120,8 +119,7 @@ test('the state machine matches a naive model under random operations and restar
     for (const { laterMs, action } of steps) {
       stampMs += laterMs;
       if (action.kind === 'batch') {
-        const { atomic } = action.batch;
-        const ops = action.batch.ops.filter((op) => tooNew([op], opened.machine.release) === null);
+        const { atomic, ops } = action.batch;
         const { lock, off } = action.fence ?? { lock: '', off: 0 };
         const fence =
           action.fence === undefined
@@ -133,7 +131,6 @@ test('the state machine matches a naive model under random operations and restar
         results.forEach(({ status }, i) => met.add(`${ops[i]?.op} ${status}`));
       } else if (action.kind === 'quota') {
         const { kind: _kind, prefix, ...limits } = action;
-        if (opened.machine.release < 2) continue;
         const change = { action: 'set-quota', prefix, ...limits } as const;
         client.machine = opened.machine;
         // An empty batch makes the model apply any delayed flush that is due.
@@ -150,8 +147,7 @@ test('the state machine matches a naive model under random operations and restar
         expire(opened.machine, stampMs);
         model.expire(stampMs);
       } else if (action.kind === 'upgrade') {
-        if (opened.machine.release < 2) model.historyFrom = model.state.version;
-        opened.machine.upgrade(2, stampMs);
+        opened.machine.upgrade(RELEASE, stampMs);
       } else {
         checkSaved(opened);
         if (action.kind === 'restart') opened = open(options, opened.storage.copy());

@@ -1,6 +1,5 @@
 /** Creates the parts of the key-value state machine and connects them. */
 import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
-import { supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { Access } from '../access/access.ts';
 import { rangeOf } from '../../api/transaction.ts';
@@ -17,9 +16,9 @@ import { KeySpace } from '../keys/key-space.ts';
 import { KnownChanges } from '../past/known-changes.ts';
 import { WithheldValues } from '../past/withheld-values.ts';
 import { Leases } from '../leases/leases.ts';
-import { ChangeLog } from '../legacy/change-log.ts';
-import { ExpiryMigration } from '../legacy/expiry-migration.ts';
-import { Migration } from '../legacy/migration.ts';
+import { ChangeLog } from '../past/change-log.ts';
+import { ExpiryMigration } from '../keys/expiry-migration.ts';
+import { Migration } from '../keys/record-migration.ts';
 import { MetadataEntry } from '../format/metadata.ts';
 import type { KvOptions } from '../options.ts';
 import { Quotas } from '../keys/quotas.ts';
@@ -53,8 +52,8 @@ export type Parts = Readonly<ReturnType<typeof createParts>>;
 export function createParts(below: StateStorage, options: KvOptions, limits: HistoryLimits, host: Host) {
   const storage = new ValueStorage(below, options);
   const hash = new StateHash();
-  const changes = new ChangeLog(storage, options.changeLogBytesMax);
-  const history = new History({ storage, hash, release: host.release }, limits, options.changeLogBytesMax);
+  const changes = new ChangeLog(storage);
+  const history = new History({ storage, hash }, limits, options.changeLogBytesMax);
   const clock = new ClusterClock(storage, hash, history);
   const leases = new Leases(storage, hash, history, options);
   const quotas = new Quotas(storage, hash);
@@ -65,11 +64,11 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     describe: (command: string) => allDescriptions().get(command),
   };
   const access = new Access(storage, hash, redisFacts, (stampMs) =>
-    supports(host.release(), 'tokenDetails') && clock.epochMs !== null ? stampMs + clock.epochMs : null,
+    clock.epochMs === null ? null : stampMs + clock.epochMs,
   );
-  const sessions = new Sessions(storage, hash, options, host.release);
+  const sessions = new Sessions(storage, hash, options);
   const migration = new Migration(storage, hash);
-  const settings = new Settings(storage, hash, host.release, options.requestMemoryBytes);
+  const settings = new Settings(storage, hash, options.requestMemoryBytes);
   settings.onChange = () => {
     history.override(settings.chosen);
     host.onSettingsChange();
@@ -113,7 +112,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const cache = new BatchCache(redis.pages);
   const fieldRemoval = new FieldRemoval(keys, redis, cache);
   const removal = new Removal(storage, keys, leases, fieldRemoval);
-  const atomicRemoval = new AtomicRemoval(keys, leases, options, host.release);
+  const atomicRemoval = new AtomicRemoval(keys, leases, options);
   const expiryMigration = new ExpiryMigration(storage, hash, keys);
   const state = { ...base, keys, past, known, withheld, removal, atomicRemoval, expiryMigration };
   const liveImport = new LiveImport(state);

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkSaved, Client, expire, open, set, textOf } from '#test/support/state/kv.js';
 import { Redis } from '#test/support/state/redis/redis.js';
-import { RELEASE, supports } from '../../common/releases.ts';
+import { OLDEST_RELEASE, RELEASE } from '../../common/releases.ts';
 
 const FAR = 2 ** 40;
 const LARGE = 'v'.repeat(100_000);
 
-for (let release = 1; release <= RELEASE; release++) {
+for (let release = OLDEST_RELEASE; release <= RELEASE; release++) {
   test(`a recovery at release ${release} raises versions and ids, and takes locks from their holders`, () => {
     const old = open();
     old.machine.upgrade(release, 0);
@@ -18,7 +18,6 @@ for (let release = 1; release <= RELEASE; release++) {
     const { version } = holder.do(0, set('plain', 'v'));
     checkSaved(old);
     old.machine.recover(FAR, 400);
-    assert.equal(old.machine.hasHistory, supports(release, 'history'));
     checkSaved(old);
 
     const opened = open({}, old.storage);

@@ -1,11 +1,4 @@
-import { supports } from '../../common/releases.ts';
-import {
-  changeRecord,
-  inLogTime,
-  permanentRecord,
-  recordTimeBase,
-  storedExpiryMs,
-} from '../format/records.ts';
+import { changeRecord, inLogTime, recordTimeBase, storedExpiryMs } from '../format/records.ts';
 import type { Parts } from './parts.ts';
 
 /**
@@ -28,11 +21,10 @@ export function recoverState(parts: Parts, version: number, stampMs: number): vo
 }
 
 /** Replaces a key's lease with a TTL. The key gets a new version, which invalidates its fencing token. */
-function detach({ keys, clock, release }: Parts, key: string, endMs: number): void {
+function detach({ keys, clock }: Parts, key: string, endMs: number): void {
   const record = keys.visible(key);
   if (record === undefined) return;
   const ownEndMs = inLogTime(storedExpiryMs(record), recordTimeBase(record), clock.offsets);
   const changes = { lease: 0, version: keys.version + 1, expiresAtMs: Math.min(ownEndMs || endMs, endMs) };
-  const options = { hasHistory: supports(release(), 'history'), isAtomic: false, allocate: permanentRecord };
-  keys.put(key, record, changeRecord(record, changes, options));
+  keys.put(key, record, changeRecord(record, changes));
 }

@@ -130,13 +130,12 @@ test('changed pages reach the storage only beyond the limit of the cache', () =>
 });
 
 test('a save in small steps ends although each batch changes more pages than a step stores', () => {
-  const redis = new Redis();
+  // Moving the stored pages to value files would take steps of its own.
+  const redis = new Redis({ separatedBytesMin: Infinity });
   const { machine, storage } = redis.opened;
   let steps = 0;
   const change = (): unknown => redis.call(...wordsOf(`HSET h 300*(# ${String(steps).padEnd(200, '.')})`));
   change();
-  // Moving the stored pages to value files takes steps of its own.
-  machine.internals.storage.isOn = false;
   for (; !machine.save(10_000); change()) assert(++steps < 20);
   assert(steps > 2);
   assert.equal(checkState(storage).stateHash, machine.stateHash());

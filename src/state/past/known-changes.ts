@@ -1,5 +1,5 @@
 import type { Change } from '../format/change-event.ts';
-import type { ChangeLog } from '../legacy/change-log.ts';
+import type { ChangeLog } from './change-log.ts';
 import { changedKeys, type ChangesQuery, readChanges } from './changes.ts';
 import { OldKeys, type HistoryParts } from './old-keys.ts';
 import { scopeOf } from '../format/history-shares.ts';
@@ -22,46 +22,35 @@ export class KnownChanges {
   read(query: ChangesQuery): Change[] | 'compacted' {
     const { from, limit, bytesMax, withPrevious, scope } = query;
     const { history } = this.#parts;
-    if (from > this.#version) return [];
-    if (
-      history.isOn &&
-      (withPrevious ? history.hasPrevious(from, scope) : from >= history.firstChange(scope))
-    )
+    if (from > history.version) return [];
+    if (withPrevious ? history.hasPrevious(from, scope) : from >= history.firstChange(scope))
       return readChanges(this.#parts, query);
-    const isLogged = !withPrevious && from <= this.#log.last;
-    return isLogged ? this.#log.read(from, limit, bytesMax) : 'compacted';
+    return withPrevious ? 'compacted' : this.#log.read(from, limit, bytesMax);
   }
 
   /**
    * Returns the keys of up to `limit` changes from version `from` (empty for a flush), or `compacted` if
-   * neither source has them all.
+   * the history does not have them all.
    */
   keys(from: number, limit: number): string[] | 'compacted' {
     const { history } = this.#parts;
-    if (from > this.#version) return [];
-    if (!history.isOn) return this.#log.keys(from, limit);
+    if (from > history.version) return [];
     return from < history.firstChange('all') ? 'compacted' : changedKeys(history, from, limit);
   }
 
   /** Returns a page of the keys that disappeared with a flush or an announcement, as they were before it. */
   hiddenBy(version: number, query: RangeQuery): RangePage | 'compacted' {
     const { history } = this.#parts;
-    if (!history.isOn || !history.hasPrevious(version, scopeOf([query]))) return 'compacted';
+    if (!history.hasPrevious(version, scopeOf([query]))) return 'compacted';
     const before = new OldKeys(this.#parts, history.after(version - 1));
     return before.hiddenNext(new OldKeys(this.#parts, history.after(version)), query);
-  }
-
-  /** A watcher that has seen the changes up to this version is not about to fall behind compaction. */
-  get safeFrom(): number {
-    const { history } = this.#parts;
-    return history.isOn ? history.safeFrom : this.#log.safeFrom;
   }
 
   /** Discards the history before this version, and the change log from release 1. */
   compact(version: number): void {
     const { history } = this.#parts;
     history.compact(version);
-    if (history.compactedTo > this.#log.last + 1) this.#log.restart(history.compactedTo - 1);
+    if (history.compactedTo > this.#log.last + 1) this.#log.dropThrough(history.compactedTo - 1);
   }
 
   /** Like `compact`. As in etcd, it also ends the watches from earlier versions that have missed nothing. */
@@ -69,10 +58,5 @@ export class KnownChanges {
     const { history } = this.#parts;
     this.compact(version);
     history.quiet.forgetBefore(Math.min(version, history.compactedTo));
-  }
-
-  get #version(): number {
-    const { history } = this.#parts;
-    return history.isOn ? history.version : this.#log.last;
   }
 }

@@ -38,7 +38,7 @@ export function versionError(
 
 /** Returns the client-chosen name of a lease that has been removed, or undefined if it had none or is no longer in the history. */
 export function formerLeaseName(history: History, lease: number): bigint | undefined {
-  const [removal] = history.isOn ? history.entriesOf(leaseKey(lease), history.present) : [];
+  const [removal] = history.entriesOf(leaseKey(lease), history.present);
   return removal && decodeLease(removal.value)?.name;
 }
 

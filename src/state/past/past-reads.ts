@@ -11,10 +11,8 @@ import type { KnownChanges } from './known-changes.ts';
 import { type HistoryParts, OldKeys, versionError } from './old-keys.ts';
 import type { WithheldValues } from './withheld-values.ts';
 
-type Keys = Pick<KeySpace, 'visible' | 'range'>;
-
 interface PastReadsParts {
-  readonly keys: Keys & Pick<KeySpace, 'version'>;
+  readonly keys: Pick<KeySpace, 'version'>;
   readonly history: History;
   readonly clock: ClusterClock;
   readonly past: HistoryParts;
@@ -32,8 +30,7 @@ export class PastReads {
 
   /** The lowest version at which these keys can be read. */
   oldestVersionIn(scope: HistoryScope): number {
-    const { history, keys } = this.#parts;
-    return history.isOn ? history.oldestVersion(scope) : keys.version + 1;
+    return this.#parts.history.oldestVersion(scope);
   }
 
   /** Returns the encoded record of a key at a version. Throws `COMPACTED` if the version is compacted or the value is withheld. */
@@ -54,7 +51,7 @@ export class PastReads {
 
   /** Returns the store's version at a time, or null if that time is older than the history. */
   versionAt(timeMs: number, base: TimeBase = timeBase.log): number | null {
-    return this.#parts.history.isOn ? this.#parts.clock.versionAt(timeMs, base) : null;
+    return this.#parts.clock.versionAt(timeMs, base);
   }
 
   /** Returns the log time of the change with this version, less the downtime since, or null if it is older than the history. */
@@ -83,7 +80,7 @@ export class PastReads {
   /** Returns up to `limit` retained changes of a key before a version, newest first. Throws `COMPACTED` if its history is off. */
   changesOf(key: string, before: number, limit: number): KeyChange[] {
     this.#parts.withheld.check(key);
-    return this.#parts.history.isOn ? changesOfKey(this.#parts.past, key, before, limit) : [];
+    return changesOfKey(this.#parts.past, key, before, limit);
   }
 
   /** See `KnownChanges`. */
@@ -101,15 +98,13 @@ export class PastReads {
 
   /** A watcher that has seen the changes up to this version is not about to fall behind compaction. */
   get safeFrom(): number {
-    return this.#parts.known.safeFrom;
+    return this.#parts.history.safeFrom;
   }
 
-  #keysAt(at: number, scope: HistoryScope, { ignoresCompaction }: ReadOptions): Keys {
+  #keysAt(at: number, scope: HistoryScope, { ignoresCompaction }: ReadOptions): OldKeys {
     const { keys, history, past } = this.#parts;
     const { version } = keys;
-    if (at === version && !history.isOn) return keys;
-    const isKept =
-      ignoresCompaction === true && history.isOn && at + 1 >= history.firstChange(scope) && at <= version;
+    const isKept = ignoresCompaction === true && at + 1 >= history.firstChange(scope) && at <= version;
     const refusal = isKept ? null : versionError(at, { version, oldestVersion: this.oldestVersionIn(scope) });
     if (refusal !== null) throw refusal;
     return new OldKeys(past, history.after(at));

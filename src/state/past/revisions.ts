@@ -1,5 +1,4 @@
 import type { KeyRange } from '../../api/transaction.ts';
-import { supports } from '../../common/releases.ts';
 import { historyOf } from '../format/records.ts';
 import { entryType, removesKey } from '../format/entry-log.ts';
 import type { History } from '../history/history.ts';
@@ -14,9 +13,9 @@ import { type HistoryScope, scopeOf, scopeOfKey } from '../format/history-shares
 export class Revisions {
   readonly #parts: HistoryParts;
   readonly #history: History;
-  readonly #store: { readonly version: number; readonly release: number };
+  readonly #store: { readonly version: number };
 
-  constructor(parts: HistoryParts, store: { readonly version: number; readonly release: number }) {
+  constructor(parts: HistoryParts, store: { readonly version: number }) {
     this.#parts = parts;
     this.#history = parts.history;
     this.#store = store;
@@ -29,11 +28,7 @@ export class Revisions {
 
   #oldestIn(scope: HistoryScope): number {
     const history = this.#history;
-    if (!history.isOn) return this.#store.version + 1;
-    // Before release 3, a complete history and one that was compacted at its first change are the same.
-    const isComplete =
-      history.oldestVersion(scope) === 1 &&
-      (history.compactedTo === 0 || !supports(this.#store.release, 'emptyStoreInHistory'));
+    const isComplete = history.oldestVersion(scope) === 1 && history.compactedTo === 0;
     return isComplete ? 0 : history.oldestVersion(scope);
   }
 
@@ -80,7 +75,7 @@ export class Revisions {
   firstChangeOf(ranges: readonly KeyRange[], version: number): number | 'compacted' | 'future' {
     const scope = scopeOf(ranges);
     const first = this.firstChangeAt(version, scope);
-    if (first !== 'compacted' || scope !== 'main' || !this.#history.isOn) return first;
+    if (first !== 'compacted' || scope !== 'main') return first;
     // At the oldest version, the next compaction could overtake the watch.
     const next = this.#history.quiet.nextChange(ranges, version);
     return next === Infinity ? this.#store.version + 1 : this.firstChangeAt(next, scope);
@@ -88,7 +83,6 @@ export class Revisions {
 
   /** The latest state without this key. Returns null if the key has existed throughout the history. */
   lastWithout(key: string): number | null {
-    if (!this.#history.isOn) return null;
     let at = this.#store.version;
     for (let moment = this.#history.present; ; moment = this.#history.after(at)) {
       const record = new OldKeys(this.#parts, moment).visible(key);

@@ -82,12 +82,9 @@ test('a compaction drops the values in overdue replies, and their requests still
   checkSaved(redis.opened);
 });
 
-test('the setting is part of the state hash, and release 5 refuses it', () => {
+test('the setting is part of the state hash', () => {
   const [off, on] = [new Redis(), new Redis()];
   off.client.do(1, { op: 'access', change: { ...OFF.change, keys: 5 } });
   on.client.do(1, { op: 'access', change: { action: 'set-quota', prefix: OFF.change.prefix, keys: 5 } });
   assert.notEqual(off.opened.machine.stateHash(), on.opened.machine.stateHash());
-  const { opened, client } = new Redis({}, 5);
-  const batch = { session: client.session, number: 1, lowest: 1, atomic: false, ops: [OFF] };
-  assert.equal(run(opened.machine, { command: 'batch', ...batch }, 1).status, 'malformed');
 });

@@ -41,7 +41,7 @@ test('the hash recomputed from a saved state equals the incrementally maintained
 test('the error for a damaged value names its key', () => {
   for (const [key, at] of [
     ['a', 33],
-    ['b', 38],
+    ['b', 62],
     ['a', 28],
   ] as const) {
     const storage = saved();

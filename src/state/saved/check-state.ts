@@ -1,13 +1,12 @@
 import { KvraftError } from '../../common/errors.ts';
-import { supports } from '../../common/releases.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { accessEntries } from '../access/access.ts';
-import { ChangeLog } from '../legacy/change-log.ts';
+import { ChangeLog } from '../past/change-log.ts';
 import { expiryKey } from '../format/expiry.ts';
 import { EXPIRY_INDEXES, expiryEntriesOf } from '../keys/key-expiry.ts';
 import { checkHistory } from '../history/saved-history.ts';
 import { decodeLease, leaseKey, leaseMemberKey } from '../leases/leases.ts';
-import { hashedCounters, loadChanges, loadHeader, type StateHeader } from './state-header.ts';
+import { hashedCounters, loadHeader, type StateHeader } from './state-header.ts';
 import { metadataEntries } from '../format/metadata.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { defaultKvOptions } from '../options.ts';
@@ -57,7 +56,7 @@ export function checkState(below: StateStorage): StateCheck {
   for (const [key, bytes] of storage.range(prefixRange(namespaces.pubsub))) hash.addEntry(key, bytes);
   const redis = new RedisState(storage, hash);
   redis.load();
-  loadChanges(new ChangeLog(storage, Infinity), header);
+  new ChangeLog(storage).load(header.changesCompactedThrough);
   checkHistory(storage);
   const counters = hashedCounters({ ...header, keyCount, flushedCount });
   const stateHash = hash.digest([...counters, ...quotas.counters, ...redis.counters]);
@@ -80,7 +79,7 @@ export function checkValueFiles(below: StateStorage): StateStorage {
 function addRecords(
   storage: StateStorage,
   hash: StateHash,
-  { flushedThrough, release, migration }: StateHeader,
+  { flushedThrough, migration }: StateHeader,
   quotas: Quotas,
 ): { readonly keyCount: number; readonly flushedCount: number } {
   let keyCount = 0;
@@ -95,7 +94,7 @@ function addRecords(
     hash.replaceRecord(key, undefined, record);
     if (collectionId(record) !== 0)
       collections.set(collectionId(record), isPagedString(record) ? null : rootPagesOf(record));
-    if (supports(release, 'history') && migration.dueMs === 0 && !hasHistory(record))
+    if (migration.dueMs === 0 && !hasHistory(record))
       throw damaged(`record of key ${show(key)} was missed by a migration`);
     if (recordVersion(record) < flushedThrough) flushedCount++;
     else {

@@ -2,29 +2,23 @@
 import { crc32 } from 'node:zlib';
 import { bytesOf } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { OLDEST_RELEASE, supports } from '../../common/releases.ts';
+import { OLDEST_RELEASE } from '../../common/releases.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../format/binary.ts';
-import type { ChangeLog } from '../legacy/change-log.ts';
 import type { KeySpaceState } from '../keys/key-space.ts';
-import { noMigration, type MigrationState } from '../legacy/migration.ts';
+import { noMigration, type MigrationState } from '../keys/record-migration.ts';
 import { namespaces } from '../format/namespaces.ts';
 import type { RemovalState } from '../keys/removal.ts';
 
 const HEADER_KEY: StateKey = `${namespaces.machine}header`;
-/**
- * The format of the machine's stored state at release 1. Format numbers increase when the meaning of stored
- * bytes changes.
- */
-const FORMAT_1 = 4;
-/** The format from release 2 on, in which records have a history. */
+/** The format of the machine's stored state. Format numbers increase when the meaning of stored bytes changes. */
 const FORMAT = 5;
+/** The format of release 1, of which only the header is read here. */
+const FORMAT_1 = 4;
 
 /**
- * The offsets of the header fields. At release 1, the purge cursor follows and runs to the end. From release
- * 2 on, these follow instead: the release (u32), the time of the next migration batch (u64), the length of
- * the purge cursor (u32), the first version of the history (u64), the purge cursor, and the migration cursor,
- * which runs to the end.
+ * The offsets of the header fields. The purge cursor follows, and then the migration cursor, which runs to the end. A header of
+ * release 1 has its purge cursor in the place of `release`.
  */
 const AT = {
   format: 0,
@@ -43,11 +37,12 @@ const AT = {
   removalDueMs: 92,
   waitingSinceMs: 100,
   expiringWrites: 108,
-  purgeCursor: 116,
+  release: 116,
+  migrationDueMs: 120,
+  purgeCursorBytes: 128,
+  historyFrom: 132,
+  cursors: 140,
 } as const;
-
-/** The offsets of the fields added in release 2, relative to `AT.purgeCursor`. */
-const MORE = { release: 0, migrationDueMs: 4, purgeCursorBytes: 12, historyFrom: 16, cursors: 24 } as const;
 
 export interface StateHeader extends KeySpaceState, RemovalState {
   readonly lastSession: number;
@@ -101,26 +96,17 @@ const counters = [
 ] as const;
 
 export function saveHeader(storage: StateStorage, header: StateHeader): void {
-  const { release, migration, purgeCursor } = header;
-  const fields = Buffer.alloc(AT.purgeCursor);
-  writeUint32(fields, AT.format, supports(release, 'storedRelease') ? FORMAT : FORMAT_1);
+  const { migration, purgeCursor } = header;
+  const fields = Buffer.alloc(AT.cursors);
+  writeUint32(fields, AT.format, FORMAT);
   for (const name of counters) writeUint53(fields, AT[name], header[name]);
   writeUint32(fields, AT.sumA, header.sums[0]);
   writeUint32(fields, AT.sumB, header.sums[1]);
-  const cursors = Buffer.from(purgeCursor + migration.cursor, 'latin1');
-  storage.put(
-    HEADER_KEY,
-    Buffer.concat([fields, ...(supports(release, 'storedRelease') ? [moreFields(header)] : []), cursors]),
-  );
-}
-
-function moreFields({ release, migration, purgeCursor, historyFrom }: StateHeader): Buffer {
-  const fields = Buffer.alloc(MORE.cursors);
-  writeUint32(fields, MORE.release, release);
-  writeUint53(fields, MORE.migrationDueMs, migration.dueMs);
-  writeUint32(fields, MORE.purgeCursorBytes, purgeCursor.length);
-  writeUint53(fields, MORE.historyFrom, historyFrom);
-  return fields;
+  writeUint32(fields, AT.release, header.release);
+  writeUint53(fields, AT.migrationDueMs, migration.dueMs);
+  writeUint32(fields, AT.purgeCursorBytes, purgeCursor.length);
+  writeUint53(fields, AT.historyFrom, header.historyFrom);
+  storage.put(HEADER_KEY, Buffer.concat([fields, Buffer.from(purgeCursor + migration.cursor, 'latin1')]));
 }
 
 export const hasHeader = (storage: Pick<StateStorage, 'get'>): boolean =>
@@ -138,7 +124,7 @@ export function loadHeader(storage: Pick<StateStorage, 'get'>): StateHeader {
       'start the version that wrote it, or rebuild this server from the others';
     throw new KvraftError('STORE_DAMAGED', message);
   }
-  if (bytes.length < AT.purgeCursor + (format === FORMAT ? MORE.cursors : 0)) {
+  if (bytes.length < (format === FORMAT ? AT.cursors : AT.release)) {
     const message = 'the header of the key-value state is damaged: rebuild this server from the others';
     throw new KvraftError('STORE_DAMAGED', message);
   }
@@ -157,42 +143,35 @@ export function loadHeader(storage: Pick<StateStorage, 'get'>): StateHeader {
     purgeDueMs: readUint53(bytes, AT.purgeDueMs),
     flushAtMs: readUint53(bytes, AT.flushAtMs),
     sums: [readUint32(bytes, AT.sumA), readUint32(bytes, AT.sumB)],
-    ...(format === FORMAT ? moreOf(bytes.subarray(AT.purgeCursor)) : moreOfRelease1(bytes)),
+    ...(format === FORMAT ? moreOf(bytes) : moreOfRelease1(bytes)),
   };
 }
 
 type More = Pick<StateHeader, 'purgeCursor' | 'release' | 'migration' | 'historyFrom'>;
 
 const moreOfRelease1 = (bytes: Buffer): More => ({
-  purgeCursor: bytes.toString('latin1', AT.purgeCursor),
+  purgeCursor: bytes.toString('latin1', AT.release),
   release: 1,
   migration: noMigration,
   historyFrom: 0,
 });
 
 function moreOf(bytes: Buffer): More {
-  const end = MORE.cursors + readUint32(bytes, MORE.purgeCursorBytes);
+  const end = AT.cursors + readUint32(bytes, AT.purgeCursorBytes);
   return {
-    purgeCursor: bytes.toString('latin1', MORE.cursors, end),
-    release: readUint32(bytes, MORE.release),
-    migration: { dueMs: readUint53(bytes, MORE.migrationDueMs), cursor: bytes.toString('latin1', end) },
-    historyFrom: readUint53(bytes, MORE.historyFrom),
+    purgeCursor: bytes.toString('latin1', AT.cursors, end),
+    release: readUint32(bytes, AT.release),
+    migration: { dueMs: readUint53(bytes, AT.migrationDueMs), cursor: bytes.toString('latin1', end) },
+    historyFrom: readUint53(bytes, AT.historyFrom),
   };
 }
-
-/** Loads the change log that was saved with the state. From release 2 on, later changes are in the history. */
-export const loadChanges = (
-  changes: Pick<ChangeLog, 'load'>,
-  { changesCompactedThrough, release, version }: StateHeader,
-): void => changes.load(changesCompactedThrough, supports(release, 'history') ? null : version);
 
 /** Returns the header fields that the state hash covers, in hashing order. */
 export const hashedCounters = (header: StateHeader): number[] => [
   ...counters.map((name) => header[name]),
   crc32(bytesOf(header.purgeCursor)),
-  ...(supports(header.release, 'storedRelease') ? hashedSinceRelease2(header) : []),
-];
-
-const hashedSinceRelease2 = ({ release, migration, historyFrom }: StateHeader): number[] => [
-  ...[release, migration.dueMs, crc32(bytesOf(migration.cursor)), historyFrom],
+  header.release,
+  header.migration.dueMs,
+  crc32(bytesOf(header.migration.cursor)),
+  header.historyFrom,
 ];

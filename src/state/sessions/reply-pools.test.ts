@@ -4,17 +4,14 @@ import type { BatchCommand, Op } from '../../api/ops.ts';
 import type { Reply } from '../../api/replies.ts';
 import { createPrng } from '../../base/prng.ts';
 import { limits } from '../../common/limits.ts';
-import { RELEASE, releaseOf } from '../../common/releases.ts';
+import { RELEASE } from '../../common/releases.ts';
 import { decodeCommand, encodeCommand, type Command } from '../commands.ts';
 import type { KvOptions } from '../options.ts';
 import { append, checkSaved, open, register, run, set, textOf } from '#test/support/state/kv.js';
-import { largeCase } from '#test/support/full.js';
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
 const { replySparedMs } = limits;
-const OLD_RELEASE = releaseOf('boundedReplies') - 1;
-const POOLS_BYTES = limits.replyPoolBytes.reduce((sum: number, bytes) => sum + bytes, 0);
 
 const touch = (key: string): Op => ({ op: 'touch', key, ttlMs: 0 });
 const getset = (key: string, text: string): Op => ({ op: 'getset', key, value: Buffer.from(text) });
@@ -32,10 +29,10 @@ class Bench {
   readonly #options: Partial<KvOptions>;
   nowMs = 1;
 
-  constructor(options: Partial<KvOptions> = {}, release = RELEASE) {
+  constructor(options: Partial<KvOptions> = {}) {
     this.#options = { valueBytesMax: limits.valueBytesCeiling, ...options };
     this.opened = open(this.#options);
-    this.machine.upgrade(release, 0);
+    this.machine.upgrade(RELEASE, 0);
   }
 
   get machine() {
@@ -224,32 +221,7 @@ test('while the small replies fill their pool, each session executes only its lo
   assert.equal(statuses(bench.run(other)), 'ok');
 });
 
-test(
-  'the replies of an earlier release keep their rules until the upgrade, which drops those above the bound',
-  largeCase,
-  () => {
-    const bench = new Bench({}, OLD_RELEASE);
-    bench.put('redis/0/a', 10 * MIB);
-    bench.put('a', MIB);
-    const idle = Array.from({ length: 20 }, () => bench.first([touch('a')]));
-    for (const batch of idle) assert.equal(statuses(bench.run(batch)), 'ok');
-    bench.nowMs += replySparedMs;
-    const oversized = bench.first([redis(['GET', 'a'], ['GET', 'a'])]);
-    const recent = bench.first([touch('a')]);
-    for (const batch of [oversized, recent]) bench.run(batch);
-    assert.ok(bench.machine.recordedReplyBytes > 40 * MIB);
-    const restarted = bench.restarted();
-    for (const machine of [bench.machine, restarted]) machine.upgrade(RELEASE, bench.nowMs);
-    assert.equal(restarted.stateHash(), bench.restarted().stateHash());
-    assert.ok(bench.machine.recordedReplyBytes < POOLS_BYTES / 2);
-    assert.deepEqual(
-      [idle[0]!, oversized, recent].map((batch) => bench.run(batch).status),
-      ['results-lost', 'results-lost', 'ok'],
-    );
-  },
-);
-
-test('the commands of bounded replies are malformed at an earlier cluster version', () => {
+test('the commands of bounded replies survive their encoding', () => {
   const batch = {
     command: 'batch',
     session: 1,
@@ -266,7 +238,6 @@ test('the commands of bounded replies are malformed at an earlier cluster versio
   ];
   for (const command of commands) {
     assert.deepEqual(decodeCommand(encodeCommand(command)), command);
-    assert.equal(decodeCommand(encodeCommand(command), OLD_RELEASE), null);
   }
 });
 

@@ -8,7 +8,7 @@ import type { KvOptions } from '../options.ts';
 /** The indexes of the pools. */
 export const POOL = { small: 0, medium: 1, large: 2 } as const;
 export type Pool = (typeof POOL)[keyof typeof POOL];
-export const POOLS: readonly Pool[] = Object.values(POOL);
+const POOLS: readonly Pool[] = Object.values(POOL);
 
 /** A number of bytes for each pool. */
 export type PoolBytes = [number, number, number];
@@ -70,7 +70,7 @@ export class ReplyPools<H extends Holder> {
   }
 
   /** The bytes of a pool that can be evicted for a reply of `holder`. */
-  evictableBytes(pool: Pool, holder: H | null, stampMs: number): number {
+  evictableBytes(pool: Pool, holder: H, stampMs: number): number {
     return this.#overdue(pool, holder, stampMs).reduce((sum, { poolBytes }) => sum + poolBytes[pool], 0);
   }
 
@@ -81,7 +81,7 @@ export class ReplyPools<H extends Holder> {
   }
 
   /** Returns the sessions whose replies in a pool have to make way for one of this size, in the same order on every server. */
-  victims(pool: Pool, bytes: number, holder: H | null, stampMs: number): readonly H[] {
+  victims(pool: Pool, bytes: number, holder: H, stampMs: number): readonly H[] {
     let excess = this.excess(bytes, pool);
     if (excess <= 0) return NONE;
     excess += EVICTED_SHARE * this.#options.replyPoolBytes[pool];
@@ -92,7 +92,7 @@ export class ReplyPools<H extends Holder> {
   }
 
   /** A session never evicts its own replies, because its client is evidently alive. */
-  #overdue(pool: Pool, spared: H | null, stampMs: number): H[] {
+  #overdue(pool: Pool, spared: H, stampMs: number): H[] {
     const dueMs = stampMs - this.#options.replySparedMs;
     const overdue: H[] = [];
     for (const holder of this.#holders.values())

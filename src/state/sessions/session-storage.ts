@@ -1,11 +1,12 @@
 /**
  * The storage format of sessions: one entry per session under its id, followed by one entry per recorded
  * reply under the id and request number. A save therefore writes only what has changed.
+ *
+ * A large reply from release 4 is stored in parts. The key of each part after the first ends with the part's number.
  */
 import { KvraftError } from '../../common/errors.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { parseSortableNumber, readUint53, sortableNumber, writeUint53 } from '../format/binary.ts';
-import { joinParts, partKey, partsOf } from '../legacy/reply-parts.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { decodeResults, encodeResults } from '../../api/replies.ts';
 import type { HashedSession, RecordedResults } from '../format/state-hash.ts';
@@ -31,17 +32,8 @@ export function saveSession(storage: StateStorage, session: HashedSession): void
   storage.put(sessionKey(id), bytes);
 }
 
-/** Returns the number of entries that the reply takes. */
-export function saveReply(
-  storage: StateStorage,
-  id: number,
-  number: number,
-  results: RecordedResults,
-  release: number,
-): number {
-  const parts = partsOf(results === null ? Uint8Array.of(NO_RESULTS) : encodeResults(results), release);
-  for (const [part, bytes] of parts.entries()) storage.put(partKey(replyKey(id, number), part), bytes);
-  return parts.length;
+export function saveReply(storage: StateStorage, id: number, number: number, results: RecordedResults): void {
+  storage.put(replyKey(id, number), results === null ? Uint8Array.of(NO_RESULTS) : encodeResults(results));
 }
 
 export const deleteSession = (storage: StateStorage, id: number): void => storage.delete(sessionKey(id));
@@ -54,7 +46,7 @@ export function deleteReply(storage: StateStorage, id: number, number: number, p
 export function loadSessions(storage: StateStorage): SavedSession[] {
   const sessions: SavedSession[] = [];
   const entries = storage.range(prefixRange(namespaces.session));
-  for (const [key, bytes, partCount] of joinParts(entries, REPLY_KEY_LENGTH)) {
+  for (const [key, bytes, partCount] of joinParts(entries)) {
     const id = parseSortableNumber(key, 1);
     if (key.length === SESSION_KEY_LENGTH && FIELD_COUNTS.includes(bytes.length / FIELD_BYTES)) {
       sessions.push(decodeSession(id, bytes));
@@ -69,6 +61,24 @@ export function loadSessions(storage: StateStorage): SavedSession[] {
     session.replies.push([parseSortableNumber(key, SESSION_KEY_LENGTH), results, partCount]);
   }
   return sessions;
+}
+
+/** Yields the entries, and joins each reply with its consecutive parts. */
+function* joinParts(
+  entries: Iterable<readonly [StateKey, Uint8Array]>,
+): Generator<[key: StateKey, bytes: Uint8Array, partCount: number], void> {
+  let first: StateKey = '';
+  let parts: Uint8Array[] = [];
+  const joined = (): Uint8Array => (parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts));
+  for (const [key, bytes] of entries) {
+    if (first.length === REPLY_KEY_LENGTH && key === partKey(first, parts.length)) parts.push(bytes);
+    else {
+      if (parts.length > 0) yield [first, joined(), parts.length];
+      first = key;
+      parts = [bytes];
+    }
+  }
+  if (parts.length > 0) yield [first, joined(), parts.length];
 }
 
 function decodeSession(id: number, bytes: Uint8Array): SavedSession {
@@ -92,3 +102,6 @@ const decodeReply = (bytes: Uint8Array): RecordedResults | undefined =>
 const sessionKey = (id: number): StateKey => namespaces.session + sortableNumber(id);
 
 const replyKey = (id: number, number: number): StateKey => sessionKey(id) + sortableNumber(number);
+
+const partKey = (reply: StateKey, part: number): StateKey =>
+  part === 0 ? reply : reply + sortableNumber(part);

@@ -13,11 +13,10 @@ import {
   set,
   textOf,
 } from '#test/support/state/kv.js';
-import type { Reply } from '../../api/replies.ts';
+import { encodeResults, type Reply } from '../../api/replies.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { defaultKvOptions } from '../options.ts';
 import { StateHash } from '../format/state-hash.ts';
-import { REPLY_PART_BYTES } from '../legacy/reply-parts.ts';
 import { Sessions } from './sessions.ts';
 
 const request = (number: number, lowest: number, more: Partial<BatchCommand> = {}): BatchCommand => ({
@@ -54,7 +53,7 @@ test('a recorded reply does not retain a larger buffer than its value', () => {
 });
 
 test('a large value is recorded without a copy only if it fills its buffer', () => {
-  const sessions = new Sessions(open().storage, new StateHash(), defaultKvOptions, () => 5);
+  const sessions = new Sessions(open().storage, new StateHash(), defaultKvOptions);
   const id = sessions.register(0)!;
   const whole = Buffer.alloc(2e6, 1);
   const values = [Buffer.from('first'), whole, Buffer.alloc(4e6, 2).subarray(2e6), Buffer.from('last')];
@@ -206,14 +205,6 @@ test('a request number too far above the lowest unanswered one is not executed',
   assert.equal(statusOf(machine, 4, 1), 'ok', 'a recorded reply is returned even if the window is full');
 });
 
-test('before release 5, a session with too many bytes of replies is blocked until it acknowledges some', () => {
-  const { machine } = open({ sessionReplyBytesMax: 200 });
-  register(machine);
-  const statuses = [1, 2, 3, 4, 5].map((number) => statusOf(machine, number, 1));
-  assert.deepEqual(statuses, ['ok', 'ok', 'ok', 'window-full', 'window-full']);
-  assert.equal(statusOf(machine, 4, 2), 'ok');
-});
-
 test('preview predicts the verdict for a request without changing the state', () => {
   const { machine } = open({ sessionRepliesMax: 4 });
   register(machine);
@@ -284,50 +275,29 @@ test('an ended session leaves nothing in the storage', () => {
 const storedSizes = (storage: StateStorage): number[] =>
   Array.from(storage.range({ start: 's', end: 't' }), ([, { length }]) => length);
 
-/** Saves a session with a reply of this size between two small ones. */
-function savedReplies(release: number, bytes: number) {
-  const { storage } = open();
-  const sessions = new Sessions(storage, new StateHash(), defaultKvOptions, () => release);
-  const id = sessions.register(0)!;
-  const values = [1, bytes, 1].map((size) => Buffer.alloc(size, 'a pattern of 23 letters'));
-  for (const [at, value] of values.entries())
-    sessions.record(id, at + 1, [{ status: 'ok', version: 0, value, flags: 0 }], 0);
-  sessions.save();
-  return { storage, sessions, id, values };
-}
+const keyOf = (...numbers: number[]): string =>
+  `s${numbers.map((number) => String.fromCharCode(number).padStart(8, '\0')).join('')}`;
 
-test('a large reply is stored in parts only at release 4, and is loaded and removed whole', () => {
-  // The encoding adds a few bytes, so the sizes near one part include a reply that fills it exactly.
-  const sizes = [...Array.from({ length: 16 }, (_, less) => REPLY_PART_BYTES - less), 3.5 * REPLY_PART_BYTES];
-  for (const release of [3, 4, 5])
-    for (const bytes of sizes)
-      for (const restarts of [false, true]) {
-        const { storage, sessions, id, values } = savedReplies(release, bytes);
-        if (release !== 4) assert.equal(storedSizes(storage).length, 4);
-        else assert.ok(Math.max(...storedSizes(storage)) <= REPLY_PART_BYTES);
-        if (restarts) sessions.load(id);
-        for (const [at, value] of values.entries())
-          assert.ok(value.equals(sessions.recorded(id, at + 1)![0]!.value!));
-        sessions.admit(id, 3, 3, 1);
-        sessions.save();
-        assert.equal(storedSizes(storage).length, 2, 'the session and its last reply');
-      }
-});
-
-test('a reply with a missing part is reported as damage', () => {
-  for (let missing = 0; missing < 4; missing++) {
-    const { storage, sessions, id } = savedReplies(4, 3.5 * REPLY_PART_BYTES);
-    storage.delete([...storage.range({ start: 's', end: 't' })][2 + missing]![0]);
-    assert.throws(() => sessions.load(id), { code: 'STORE_DAMAGED' }, `part ${missing}`);
+test('a large reply is saved as one entry, and is loaded and removed whole even if release 4 has stored it in parts', () => {
+  const values = [1, 2_500, 1].map((size) => Buffer.alloc(size, 'a pattern of 23 letters'));
+  const results = values.map((value) => [{ status: 'ok', version: 0, value, flags: 0 } as const]);
+  for (const isSplit of [false, true]) {
+    const { storage } = open();
+    const sessions = new Sessions(storage, new StateHash(), defaultKvOptions);
+    const id = sessions.register(0)!;
+    for (const [at, each] of results.entries()) sessions.record(id, at + 1, each, 0);
+    sessions.save();
+    assert.equal(storedSizes(storage).length, 4);
+    if (isSplit) {
+      const large = encodeResults(results[1]!);
+      for (const [part, key] of [keyOf(1, 2), keyOf(1, 2, 1), keyOf(1, 2, 2)].entries())
+        storage.put(key, large.subarray(1_000 * part, 1_000 * (part + 1)));
+      sessions.load(id);
+    }
+    for (const [at, value] of values.entries())
+      assert.ok(value.equals(sessions.recorded(id, at + 1)![0]!.value!));
+    sessions.admit(id, 3, 3, 1);
+    sessions.save();
+    assert.equal(storedSizes(storage).length, 2, 'the session and its last reply');
   }
-});
-
-test('the parts of a reply have the keys of release 4', () => {
-  const { storage } = savedReplies(4, 2.5 * 2 ** 20);
-  const keyOf = (...numbers: number[]): string =>
-    `s${numbers.map((number) => String.fromCharCode(number).padStart(8, '\0')).join('')}`;
-  assert.deepEqual(
-    Array.from(storage.range({ start: 's', end: 't' }), ([key]) => key),
-    [keyOf(1), keyOf(1, 1), keyOf(1, 2), keyOf(1, 2, 1), keyOf(1, 2, 2), keyOf(1, 3)],
-  );
 });

@@ -1,25 +1,15 @@
 import { assert } from '../../base/assert.ts';
 import { limits } from '../../common/limits.ts';
-import { supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { KvOptions } from '../options.ts';
 import { type Linked, RecencyList } from './recency-list.ts';
 import { failed, fittingReply, type OpResult, resultsBytes, resultsOverhead } from '../../api/replies.ts';
-import {
-  type Holder,
-  POOL,
-  type Pool,
-  type PoolOptions,
-  POOLS,
-  ReplyPools,
-  ReplySpace,
-} from './reply-pools.ts';
+import { type Holder, POOL, type Pool, type PoolOptions, ReplyPools, ReplySpace } from './reply-pools.ts';
 import type { SavedSession } from './session-storage.ts';
 import { deleteReply, deleteSession, loadSessions, saveReply, saveSession } from './session-storage.ts';
 import type { HashedSession, RecordedResults, Share, StateHash } from '../format/state-hash.ts';
 
-type SessionOptions = PoolOptions &
-  Pick<KvOptions, 'sessionsMax' | 'sessionTtlMs' | 'sessionRepliesMax' | 'sessionReplyBytesMax'>;
+type SessionOptions = PoolOptions & Pick<KvOptions, 'sessionsMax' | 'sessionTtlMs' | 'sessionRepliesMax'>;
 
 /** The memory of a recorded reply besides its results. */
 const REPLY_OVERHEAD_BYTES = 192;
@@ -59,7 +49,7 @@ export type SessionVerdict =
 
 /**
  * The clients' sessions, which record the executed requests and their results. They are kept in memory and
- * written by `save`, so a reply that is acknowledged quickly is never written. From release 5, the replies share a fixed space
+ * written by `save`, so a reply that is acknowledged quickly is never written. The replies share a fixed space
  * (docs/adr/0069-bounded-replies.md).
  */
 export class Sessions {
@@ -71,16 +61,14 @@ export class Sessions {
   #byActivity = new RecencyList<State>();
   readonly #dirty = new Set<State>();
   readonly #pools: ReplyPools<State>;
-  readonly #release: () => number;
   /** The size of the large replies that the last admitted request has acknowledged. */
   #releasedBytes = 0;
   #lastId = 0;
 
-  constructor(storage: StateStorage, hash: StateHash, options: SessionOptions, release: () => number) {
+  constructor(storage: StateStorage, hash: StateHash, options: SessionOptions) {
     this.#storage = storage;
     this.#hash = hash;
     this.#options = options;
-    this.#release = release;
     this.#pools = new ReplyPools(options, this.#sessions);
   }
 
@@ -100,7 +88,7 @@ export class Sessions {
 
   /** True if replies could be evicted after an outage, unless `resume` is called. */
   get isCrowded(): boolean {
-    return this.#isBounded && this.#pools.isCrowded;
+    return this.#pools.isCrowded;
   }
 
   /** Makes new ids continue above this one. */
@@ -181,11 +169,10 @@ export class Sessions {
   }
 
   /**
-   * Returns the space for the reply to the client's batch that was just admitted, or null if there is no bound. It changes nothing:
+   * Returns the space for the reply to the client's batch that was just admitted. It changes nothing:
    * `record` evicts what is necessary.
    */
-  spaceFor(id: number, opCount: number, stampMs: number): ReplySpace | null {
-    if (!this.#isBounded) return null;
+  spaceFor(id: number, opCount: number, stampMs: number): ReplySpace {
     const session = this.#sessions.get(id) as State;
     const baseBytes = REPLY_OVERHEAD_BYTES + resultsOverhead(opCount);
     return new ReplySpace(this.#pools, session, baseBytes, this.#releasedBytes, stampMs);
@@ -208,20 +195,10 @@ export class Sessions {
       if (session.replies.size > 0) this.#update(session, { acknowledgedMs: stampMs });
   }
 
-  /** Called when the cluster version gains `boundedReplies`. Drops the replies that no client can receive, and those of idle clients. */
-  beginBound(stampMs: number): void {
-    for (const session of this.#sessions.values()) {
-      this.#update(session, { acknowledgedMs: session.lastActivityMs });
-      this.#forgetResults(session, isOversized);
-    }
-    for (const pool of POOLS) this.#evict(pool, 0, null, stampMs);
-  }
-
   /** Forgets the values in overdue replies, because they may be those of keys without a history. */
   forgetOverdueValues(stampMs: number): void {
     for (const session of this.#sessions.values())
-      if (session.acknowledgedMs + this.#options.replySparedMs <= stampMs)
-        this.#forgetResults(session, ({ value }) => value !== undefined);
+      if (session.acknowledgedMs + this.#options.replySparedMs <= stampMs) this.#forgetValues(session);
   }
 
   /** Returns up to `limit` sessions with ids above `after`, in id order, for operators. */
@@ -245,7 +222,6 @@ export class Sessions {
       session !== undefined && !session.replies.has(number),
       'a request is executed once, in its session',
     );
-    if (!this.#isBounded) return this.#add(session, number, lasting(results));
     if (session.replies.size === 0 && session.acknowledgedMs !== stampMs)
       this.#update(session, { acknowledgedMs: stampMs });
     let kept: RecordedResults = results;
@@ -272,13 +248,15 @@ export class Sessions {
 
   /** Writes the changed sessions to the storage. The caller must save `lastId` separately. */
   save(): void {
-    const release = this.#release();
     for (const session of this.#dirty) {
       session.dirty = false;
       saveSession(this.#storage, session);
       session.saved = true;
       for (const [number, reply] of session.replies)
-        reply.savedParts ||= saveReply(this.#storage, session.id, number, reply.results, release);
+        if (reply.savedParts === 0) {
+          saveReply(this.#storage, session.id, number, reply.results);
+          reply.savedParts = 1;
+        }
     }
     this.#dirty.clear();
   }
@@ -303,10 +281,6 @@ export class Sessions {
     }
   }
 
-  get #isBounded(): boolean {
-    return supports(this.#release(), 'boundedReplies');
-  }
-
   #judge(session: State, number: number, lowest: number, stampMs: number, isServer: boolean): SessionVerdict {
     if (number < session.lowest) return { verdict: 'stale' };
     const results = session.replies.get(number)?.results;
@@ -321,13 +295,9 @@ export class Sessions {
     return { verdict: far || full ? 'window-full' : 'execute' };
   }
 
-  /** True if not even a small reply fits. Before release 5, each session had its own limit, which did not count the overhead. */
+  /** True if not even a small reply fits. */
   #isFull(session: State, stampMs: number): boolean {
-    if (this.#isBounded)
-      return !this.#pools.fits(this.#options.pooledReplyBytesMax[POOL.small], session, stampMs);
-    const [small, medium, large] = session.poolBytes;
-    const overhead = REPLY_OVERHEAD_BYTES * session.replies.size;
-    return small + medium + large - overhead >= this.#options.sessionReplyBytesMax;
+    return !this.#pools.fits(this.#options.pooledReplyBytesMax[POOL.small], session, stampMs);
   }
 
   #isCheap(server: State, bytes: number, stampMs: number): boolean {
@@ -338,7 +308,7 @@ export class Sessions {
   }
 
   /** Makes space in a pool for a reply of `holder`, as far as other sessions are overdue. */
-  #evict(pool: Pool, bytes: number, holder: State | null, stampMs: number): void {
+  #evict(pool: Pool, bytes: number, holder: State, stampMs: number): void {
     for (const session of this.#pools.victims(pool, bytes, holder, stampMs)) {
       let { evictedThrough } = session;
       for (const [number, reply] of session.replies) {
@@ -350,9 +320,9 @@ export class Sessions {
     }
   }
 
-  /** Replaces the replies that have such a result with a marker, so that their requests still do not execute again. */
-  #forgetResults(session: State, matches: (result: OpResult) => boolean): void {
-    for (const [number] of [...session.replies].filter(([, { results }]) => results?.some(matches))) {
+  /** Replaces the replies that have values with a marker, so that their requests still do not execute again. */
+  #forgetValues(session: State): void {
+    for (const [number] of [...session.replies].filter(([, { results }]) => results?.some(hasValue))) {
       this.#dropReply(session, number);
       this.#add(session, number, null);
     }
@@ -384,7 +354,7 @@ export class Sessions {
     this.#hash.removeSession(session);
     const { size } = session.replies;
     this.#dropReplies(session, lowest);
-    if (session.replies.size < size && this.#isBounded) session.acknowledgedMs = stampMs;
+    if (session.replies.size < size) session.acknowledgedMs = stampMs;
     session.lastActivityMs = stampMs;
     session.lowest = lowest;
     this.#hash.addSession(session);
@@ -443,6 +413,8 @@ export class Sessions {
 }
 
 const bytesOf = (results: RecordedResults): number => REPLY_OVERHEAD_BYTES + resultsBytes(results ?? []);
+
+const hasValue = ({ value }: OpResult): boolean => value !== undefined;
 
 const isOversized = ({ value }: OpResult): boolean => (value?.length ?? 0) > limits.rpcValueBytesMax;
 

@@ -164,7 +164,6 @@ test('put-hash stores the hash of the old and new values, and returns the old va
 test('getset returns the old value and discards the rest of the old record', () => {
   const { machine } = open({ valueBytesMax: 5 });
   const client = new Client(machine);
-  machine.upgrade(2, 0);
   const getset = (value: string): GetsetOp => ({ op: 'getset', key: 'a', value: bytes(value) });
   assert.deepEqual(client.do(0, getset('1')), { status: 'ok', version: 1 }, 'there was no old value');
   client.do(0, set('a', '', { flags: 5, ttlMs: 100 }));
@@ -265,23 +264,6 @@ test('a retried request returns the same values, even after a restart', () => {
   assert.deepEqual(run(machine, batch, 1), { status: 'ok', results: first });
   assert.deepEqual(run(opened.machine, batch, 1), { status: 'ok', results: first });
   assert.equal(machine.stateHash(), opened.machine.stateHash());
-});
-
-test("returned values count towards the session's window, but the lowest request is always executed", () => {
-  const { machine } = open({ sessionReplyBytesMax: 1_000 });
-  const client = new Client(machine);
-  client.do(0, set('a', 'x'.repeat(600)));
-  const statusOf = (number: number, lowest: number): string => {
-    const ops = [touch('a', 0)];
-    return run(machine, { command: 'batch', session: 1, number, lowest, atomic: false, ops }, 0).status;
-  };
-  assert.deepEqual(
-    [2, 3, 4].map((number) => statusOf(number, 1)),
-    ['ok', 'ok', 'window-full'],
-  );
-  assert.equal(statusOf(4, 3), 'ok', 'the reply to request 3 alone fits in the window');
-  assert.equal(statusOf(6, 3), 'window-full');
-  assert.equal(statusOf(5, 5), 'ok');
 });
 
 test('the total size of the values that a batch returns is limited, but a single value is not', () => {

@@ -84,7 +84,7 @@ function holds(txn: Txn, condition: Comparison): boolean {
   let count = 0;
   const holdsForAll = txn.scan(condition.range, (key, record) => {
     count++;
-    // Release 2 accepts any property of the list (such as `length`) as a choice, so logs may contain such a value.
+    // The decoder accepts any property of the list (such as `length`) as a choice, so logs may contain such a value.
     const found = foundKey(key, record, condition.by === 'value');
     return comparedBy.includes(condition.by) && satisfies(found, condition, txn);
   });

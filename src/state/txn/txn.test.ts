@@ -25,7 +25,6 @@ const putAndGet: Op = {
 /** Returns a function that sends operations to a new machine, each as request 1 of the same session. */
 function repeater(...setup: readonly Op[]): (op: Op) => OpResult | undefined {
   const { machine } = open();
-  machine.upgrade(2, 0);
   new Client(machine).batch(0, setup);
   const session = register(machine);
   return (op) => {
@@ -78,7 +77,6 @@ test('no value in any field of a logged transaction makes the state machine thro
     key,
   ];
   const { machine } = open();
-  machine.upgrade(2, 0);
   const client = new Client(machine);
   for (const list of [condition, ...steps] as unknown[][]) {
     for (const [at, original] of list.entries()) {
@@ -95,11 +93,10 @@ test('no value in any field of a logged transaction makes the state machine thro
   }
 });
 
-test('from release 3 on, a touch does not depend on whether the server restarted after the last atomic batch', () => {
+test('a touch does not depend on whether the server restarted after the last atomic batch', () => {
   const running = open();
   const client = new Client(running.machine);
   client.batch(0, [set('a', '1'), set('b', '2')], true);
-  running.machine.upgrade(3, 0);
   running.machine.save();
   const restarted = open({}, running.storage.copy());
   const batch = { command: 'batch', session: client.session, number: 2, lowest: 2, atomic: false } as const;

@@ -7,7 +7,6 @@
  */
 
 import { assert } from '../../base/assert.ts';
-import { supports } from '../../common/releases.ts';
 import type { Access } from '../access/access.ts';
 import type { Alarms } from '../cluster/alarms.ts';
 import type { Allowance, AtomicRemoval } from '../keys/atomic-removal.ts';
@@ -33,7 +32,7 @@ import type { Settings } from '../cluster/settings.ts';
 import { failed, type OpResult } from '../../api/replies.ts';
 import { isInRange, type KeyRange } from '../../api/transaction.ts';
 
-/** The maximum number of stored keys that one transaction may scan. More would stall all other requests. */
+/** The maximum number of visible keys that one transaction may scan. More would stall all other requests. */
 const SCANNED_KEYS_MAX = 100_000;
 
 /** The parts of the state machine that transactions work on. */
@@ -97,11 +96,10 @@ export class Txn {
   readonly #plainBudget: RewriteBudget;
   /** Atomic batches have their own budget, because a large one would never fit alongside other writes. */
   readonly #atomicBudget: RewriteBudget;
-  #singleRecordOptions: RecordOptions = { hasHistory: false, isAtomic: false, allocate: transientRecords() };
+  readonly #singleRecordOptions: RecordOptions = { isAtomic: false, allocate: transientRecords() };
 
   /** The log time of the batch. */
   stampMs = 0;
-  #release = 1;
   #budget: RewriteBudget;
   /** Bytes of the values in the batch's results so far. */
   #replyBytes = 0;
@@ -142,11 +140,8 @@ export class Txn {
   }
 
   /** Prepares for a batch. Returns false if users or roles have changed since its permissions were checked: it must not run. */
-  open({ atomic, access }: BatchCommand, stampMs: number, release: number): boolean {
-    if (release !== this.#release)
-      this.#singleRecordOptions = { ...this.#singleRecordOptions, hasHistory: supports(release, 'history') };
+  open({ atomic, access }: BatchCommand, stampMs: number): boolean {
     this.stampMs = stampMs;
-    this.#release = release;
     this.#budget = atomic ? this.#atomicBudget : this.#plainBudget;
     this.#replyBytes = 0;
     this.#state.atomicRemoval.expireLeases(stampMs);
@@ -191,11 +186,7 @@ export class Txn {
     for (const key of keys) this.#keys.current(key, this.stampMs, this.#keys.stored(key));
     this.#mode = mode;
     this.#mayDefer = !this.#budget.isUnused;
-    this.recordOptions = {
-      hasHistory: supports(this.#release, 'history'),
-      isAtomic: isGrouped,
-      allocate: permanentRecord,
-    };
+    this.recordOptions = { isAtomic: isGrouped, allocate: permanentRecord };
   }
 
   /**
@@ -261,16 +252,14 @@ export class Txn {
       }
       return true;
     };
-    const skipsHidden = allowance === null && supports(this.#release, 'hiddenRecordsSkipped');
-    for (const [key, record] of skipsHidden
-      ? this.#keys.visibleIn(range, () => true)
-      : this.#keys.storedIn(range)) {
-      if (allowance?.take(removedBytes(record) + pagedBytes(record)) === false) return false;
-      const isVisible = this.#keys.isVisible(record, key);
-      // Hidden records count only at release 3.
-      const isCounted = allowance === null && (isVisible || supports(this.#release, 'hiddenRecordsCounted'));
-      if (isCounted && ++this.#scannedKeys > SCANNED_KEYS_MAX) return false;
-      if (!isVisible) continue;
+    const records = allowance === null ? this.#keys.visibleIn(range, () => true) : this.#keys.storedIn(range);
+    for (const [key, record] of records) {
+      if (allowance === null) {
+        if (++this.#scannedKeys > SCANNED_KEYS_MAX) return false;
+      } else {
+        if (!allowance.take(removedBytes(record) + pagedBytes(record))) return false;
+        if (!this.#keys.isVisible(record, key)) continue;
+      }
       if (!visitPending(key)) return false;
       if (!written.has(key) && !this.#isHidden(key) && !visit(key, record)) return false;
     }
@@ -308,13 +297,10 @@ export class Txn {
 
   /**
    * Deletes all keys of a range, however many, with a tombstone that takes one version. Later writes can use the range again.
-   * `commit` is deferred while there are too many tombstones. From release 3.
+   * `commit` is deferred while there are too many tombstones.
    */
   hideRange(range: KeyRange): void {
-    assert(
-      supports(this.#release, 'rangeTombstones') && this.#mode !== 'single',
-      'this transaction can delete a range',
-    );
+    assert(this.#mode !== 'single', 'this transaction can delete a range');
     const version = this.version + 1;
     this.#hidden.push(range);
     this.#writes.push({
@@ -424,9 +410,7 @@ export class Txn {
     if (charged !== 'ok') return this.abort(failed(charged));
     this.#replyBytes += replyBytes;
     const keys = this.#keys;
-    // Before release 3, a single touch reused the versions of the previous transaction, which a restart loses.
-    if (this.#mode !== 'single' || supports(this.#release, 'singleWriteTransactions'))
-      keys.beginTransaction(this.version - keys.version);
+    keys.beginTransaction(this.version - keys.version);
     for (const { kind, key, old, record, range } of this.#writes) {
       if (range !== undefined) keys.deleteRange(range);
       else if (record === undefined) keys.delete(key, old as Uint8Array);

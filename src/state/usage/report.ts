@@ -12,7 +12,7 @@ const MINOR_SHARE = 0.1;
 /** Longer keys are cut, so that a response stays small. */
 const SHOWN_BYTES_MAX = 1_024;
 
-export type UsageReport = Omit<KeyUsage, 'answeredBy' | 'at' | 'isPartial'>;
+export type UsageReport = Omit<KeyUsage, 'answeredBy' | 'isStale' | 'at' | 'isPartial'>;
 
 export function reportOf(scan: UsageScan, limit: number): UsageReport {
   const { table, growth, recent } = scan;

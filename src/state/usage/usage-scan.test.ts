@@ -156,22 +156,20 @@ test('only the given ranges count, also in the history', () => {
   assert.doesNotMatch(JSON.stringify(report), /b\//);
 });
 
-test('from cluster version 4, a compaction can discard the last change, and with it every sealed file', () => {
-  for (const release of [3, 4]) {
-    const store = new Redis({}, release);
-    const { machine, storage } = store.opened;
-    fill(store, 2, () => 'key', 900);
-    const { version } = machine;
-    machine.space.sealHistory();
-    run(machine, { command: 'compact', version: version + 1 }, store.nowMs);
-    machine.space.defragment();
-    assert.equal(machine.oldestVersion, release === 4 ? version + 1 : 1);
-    assert.equal(storage.files.names().length, release === 4 ? 0 : 1);
-    assert.equal(machine.get('key', { at: version })?.value.length, 900);
-    store.client.do(store.nowMs, remove('key'));
-    checkSaved(store.opened);
-    assert.equal(open({}, storage).machine.stateHash(), machine.stateHash());
-  }
+test('a compaction can discard the last change, and with it every sealed file', () => {
+  const store = new Redis();
+  const { machine, storage } = store.opened;
+  fill(store, 2, () => 'key', 900);
+  const { version } = machine;
+  machine.space.sealHistory();
+  run(machine, { command: 'compact', version: version + 1 }, store.nowMs);
+  machine.space.defragment();
+  assert.equal(machine.oldestVersion, version + 1);
+  assert.equal(storage.files.names().length, 0);
+  assert.equal(machine.get('key', { at: version })?.value.length, 900);
+  store.client.do(store.nowMs, remove('key'));
+  checkSaved(store.opened);
+  assert.equal(open({}, storage).machine.stateHash(), machine.stateHash());
 });
 
 test('the databases that head their prefixes do not count against the limit', () => {

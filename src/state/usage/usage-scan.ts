@@ -105,7 +105,6 @@ export class UsageScan {
     this.#logs = history.needsRedisLog(scope) ? [history.main, history.redis] : [history.main];
     this.table = new PrefixTable(query.prefix, query.depth, history.reservedDatabases());
     const baseline = (agoMs: number): Baseline => {
-      if (!history.isOn) return { version: Infinity, agoMs: 0 };
       const oldest = history.oldestVersion(scope);
       const version = history.versionAt(nowMs - agoMs);
       if (version !== null && version >= oldest) return { version, agoMs };

@@ -24,7 +24,7 @@ const put = fc
   .record({ key: parts.key, value: parts.value })
   .map(({ key, value }) => set(key, '', { value }));
 const step = fc.oneof(
-  { weight: 8, arbitrary: fc.array(fc.oneof(put, allOps(parts, RELEASE)), { minLength: 1, maxLength: 5 }) },
+  { weight: 8, arbitrary: fc.array(fc.oneof(put, allOps(parts)), { minLength: 1, maxLength: 5 }) },
   { weight: 1, arbitrary: parts.key.map((key) => [deleteFrom(key)]) },
   { weight: 8, arbitrary: fc.constantFrom(...(['expire', 'step', 'save', 'restart', 'compact'] as const)) },
 );

@@ -21,6 +21,7 @@ import { fileName, isValueFile, REFERENCE_BYTES } from '../format/reference.ts';
 import { getSaved } from './saved-values.ts';
 import { ValueFile } from './value-file.ts';
 import { StandIn, wholeOf } from '../format/stand-in.ts';
+import { EntryLog, RETAINED } from '../format/entry-log.ts';
 import { ValueStorage } from './value-storage.ts';
 import { sample, soak } from '#test/support/full.js';
 import { retainedBytes } from '#test/support/retained-bytes.js';
@@ -52,7 +53,6 @@ test('the storage behaves like a map, wherever collection is interrupted, and it
     const load = (): ValueStorage => {
       const loaded = new ValueStorage(below, options);
       loaded.load();
-      loaded.isOn = true;
       return loaded;
     };
     let storage = load();
@@ -153,7 +153,6 @@ test('garbage collection does not fill a nearly full disk, and continues in the 
     const below = new SmallStorage();
     const storage = new ValueStorage(below, { ...options, valueFileBytesMin: FILE_BYTES });
     storage.load();
-    storage.isOn = true;
     /** Makes a checkpoint, and all those that it requests. */
     const checkpoints = (): void => {
       do {
@@ -188,7 +187,6 @@ test('garbage collection leaves headroom for the values that arrive after it has
     const below = new SmallStorage();
     const storage = new ValueStorage(below, { ...options, valueFileBytesMin: FILE_BYTES });
     storage.load();
-    storage.isOn = true;
     storage.fitTo(64 * FILE_BYTES);
     for (let i = 0; i < 500; i++) storage.put(`k${i}`, value);
     assert.ok(storage.separate(Infinity, 0));
@@ -212,7 +210,6 @@ function collectedFile(): SmallStorage {
   const below = new SmallStorage();
   const storage = new ValueStorage(below, options);
   storage.load();
-  storage.isOn = true;
   storage.put('ka', new Uint8Array(400));
   assert.ok(storage.separate(Infinity, 0));
   storage.save();
@@ -242,13 +239,12 @@ const LARGE = 10_000;
 const large = (name: string): string => ''.padEnd(LARGE, name);
 const names = Array.from({ length: 200 }, (_, i) => `key-${i}`);
 
-/** Creates a machine at this release with a large value for each name, and saves it. */
-function filled(release: number, more = {}): Opened & { readonly client: Client } {
+/** Creates a machine with a large value for each name, and saves it. */
+function filled(more = {}): Opened & { readonly client: Client } {
   const opened = open({ valueFileBytesMin: 100_000, ...more }, undefined, {
     bytesMax: 4_000_000,
     msMax: Infinity,
   });
-  opened.machine.upgrade(release, 0);
   const client = new Client(opened.machine);
   for (const name of names) client.do(1, set(name, large(name)));
   checkSaved(opened);
@@ -266,15 +262,15 @@ function backupOf(opened: Opened): (Buffer | null)[] {
   return [backup.next(Infinity), backup.next(Infinity)];
 }
 
-test('value files are used from release 3 on, and earlier values stay readable', () => {
-  const opened = filled(2);
-  const { machine, storage, client } = opened;
-  client.do(1, set('key-0', large('second')));
-  checkSaved(opened);
+test('large values that were saved outside the value files stay readable', () => {
+  const inline = filled({ separatedBytesMin: Infinity });
+  inline.client.do(1, set('key-0', large('second')));
+  checkSaved(inline);
+  const { storage } = inline;
   assert.deepEqual(storage.files.names().filter(isValueFile), []);
   assert.equal(storage.get('vvalues'), undefined);
-  machine.upgrade(3, 2);
-  client.do(2, set('key-0', large('third')));
+  const opened = open({}, storage);
+  new Client(opened.machine).do(2, set('key-0', large('third')));
   checkSaved(opened);
   const reopened = open({}, storage.copy()).machine;
   assert.equal(storage.get('kkey-0')?.length, REFERENCE_BYTES);
@@ -282,8 +278,27 @@ test('value files are used from release 3 on, and earlier values stay readable',
   assert.equal(text(reopened.get('key-0', { at: 201 })?.value), large('second'));
 });
 
+test('the history reads a value whose entry has no head, as release 3 wrote it', (t) => {
+  const opened = filled();
+  const HANDLE_BYTES = 12;
+  const original = Reflect.get(EntryLog.prototype, 'append');
+  const append = t.mock.method(
+    EntryLog.prototype,
+    'append',
+    function (this: EntryLog, type: number, key: string, value: Uint8Array | null) {
+      if ((type & RETAINED) === 0) return original.call(this, type, key, value);
+      original.call(this, type, key, value?.subarray(0, HANDLE_BYTES) ?? null);
+    },
+  );
+  opened.client.do(2, remove('key-1'));
+  assert.ok(append.mock.calls.some(({ arguments: [type] }) => (type & RETAINED) !== 0));
+  checkSaved(opened);
+  const { machine } = open({}, opened.storage.copy());
+  assert.equal(text(machine.get('key-1', { at: 200 })?.value), large('key-1'));
+});
+
 test('replacing a value that is in a file copies nothing, and the history still counts its size', () => {
-  const opened = filled(3);
+  const opened = filled();
   const { machine, client } = opened;
   const before = bytesIn(opened, 'h');
   for (const name of names) client.do(2, set(name, 'small'));
@@ -299,7 +314,7 @@ test('replacing a value that is in a file copies nothing, and the history still 
 });
 
 test('a put or delete reads no value file, and the history and pins still get the old value', (t) => {
-  const opened = filled(3);
+  const opened = filled();
   const { machine, client } = opened;
   const read = t.mock.method(ValueFile.prototype, 'read');
   client.do(2, set('key-1', 'small'));
@@ -316,7 +331,7 @@ test('a put or delete reads no value file, and the history and pins still get th
 });
 
 test('the state hash and backups do not depend on where values are', () => {
-  const [separated, inline] = [filled(3), filled(3, { separatedBytesMin: Infinity })];
+  const [separated, inline] = [filled(), filled({ separatedBytesMin: Infinity })];
   for (const { client } of [separated, inline])
     for (const name of names.slice(50)) client.do(2, remove(name));
   assert.equal(separated.machine.stateHash(), inline.machine.stateHash());
@@ -324,7 +339,7 @@ test('the state hash and backups do not depend on where values are', () => {
 });
 
 test('a few old values in the history do not keep the files that a large delete has emptied', () => {
-  const opened = filled(3);
+  const opened = filled();
   const { machine, client } = opened;
   // The last keys to go are spread over all files.
   for (let i = 0; i < names.length; i++) client.do(2, remove(`key-${(i * 37) % names.length}`));
@@ -340,7 +355,7 @@ test('a few old values in the history do not keep the files that a large delete 
 });
 
 test('damage to a value file is reported, and garbage collection drops no value because of it', () => {
-  const { storage } = filled(3);
+  const { storage } = filled();
   const damaged = (at: number): MemoryStorage => {
     const copy = storage.copy();
     const chunk = Buffer.from(copy.get(chunkKey(fileName(1), 0)) ?? []);
@@ -370,7 +385,6 @@ test('damage to a value file is reported, and garbage collection drops no value 
 for (const count of [200, 2_000])
   test(`${count} large values that are created and deleted between two checkpoints do not accumulate in memory`, () => {
     const storage = new ValueStorage(new MemoryStorage(), options);
-    storage.isOn = true;
     const before = retainedBytes();
     for (let i = 0; i < count; i++) {
       const name = Buffer.from(`k${i}`.padEnd(2_000)).toString('latin1');

@@ -55,7 +55,7 @@ const BUDGET_PER_WRITTEN = 3;
 const STEP_PER_WRITTEN = 4;
 /**
  * Up to this many deleted keys stay pending. A key that is created again then keeps its position, so that the same
- * commands and checkpoints give the same value files as in earlier releases.
+ * commands and checkpoints give the same value files as in release 6.
  */
 const DELETED_PENDING_MAX = 64;
 
@@ -72,10 +72,6 @@ type ValueOptions = Pick<KvOptions, 'separatedBytesMin' | 'valueFileBytesMin'>;
  * garbage. `save` completes the checkpoint's metadata, so references, counters and files become durable together.
  */
 export class ValueStorage implements StateStorage {
-  /** False while the cluster version does not allow value files. */
-  isOn = false;
-  /** True if the cluster version lets the history store the head of a retained value. */
-  retainsHeads = false;
   /** Called while a key still has its old value; `value` is null for a deletion. Only a `ChangeFeed` sets this. */
   beforeWrite: ((key: StateKey, value: Uint8Array | null) => void) | null = null;
   /** True if garbage has stayed since `defragment`, because there was no space to copy the values beside it. */
@@ -145,15 +141,15 @@ export class ValueStorage implements StateStorage {
   put(key: StateKey, value: Uint8Array): void {
     this.beforeWrite?.(key, value);
     // A value that looks like a reference must not stay in the storage below, even briefly.
-    if (this.isOn && isReference(value)) return this.#putInFile(key, value);
+    if (isReference(value)) return this.#putInFile(key, value);
     if (this.#mayRefer(key)) this.#replaceReference(key, null);
-    if (value.length >= this.#options.separatedBytesMin && this.isOn) this.#pending.add(key);
+    if (value.length >= this.#options.separatedBytesMin) this.#pending.add(key);
     this.#storage.put(key, value);
   }
 
   /** Like `put`, but a large value goes to a file at once instead of staying in memory until the next checkpoint. */
   putCold(key: StateKey, value: Uint8Array): void {
-    if (!this.isOn || value.length < this.#options.separatedBytesMin) return this.put(key, value);
+    if (value.length < this.#options.separatedBytesMin) return this.put(key, value);
     this.beforeWrite?.(key, value);
     this.#separatedBytes += value.length;
     this.#putInFile(key, value);

@@ -23,7 +23,7 @@ export interface NaiveRecord {
 
 interface NaiveState {
   version: number;
-  /** The timestamp of the last expire command. */
+  /** The keys that have expired by this time are invisible. */
   expiredAtMs: number;
   flushAtMs: number;
   lastLease: number;
@@ -45,8 +45,6 @@ export class NaiveModel {
   readonly quotas = new Map<string, QuotaLimits>();
   /** Indexed by version. */
   readonly moments: NaiveMoment[] = [];
-  /** The history of each key starts with its last change at or before this version. */
-  historyFrom = 0;
   #stampMs = 0;
   state: NaiveState = {
     version: 0,
@@ -60,6 +58,7 @@ export class NaiveModel {
   batch(ops: readonly Op[], atomic: boolean, stampMs: number, fence?: Fence): OpResult[] {
     this.#stampMs = stampMs;
     this.#flushDue(stampMs);
+    if (this.#endedLeases(stampMs).length > 0) this.#expireAtOnce(stampMs);
     if (fence !== undefined) {
       this.#dropDue(fence.lock, stampMs);
       if (this.state.keys.get(fence.lock)?.version !== fence.token) {
@@ -79,7 +78,7 @@ export class NaiveModel {
     if (excess.length > 0)
       done[Math.min(...excess)] = { failed: true, result: { status: 'quota-exceeded', version: 0 } };
     if (done.every(({ failed }) => !failed)) {
-      for (const made of this.moments.slice(before.version + 1)) made.transaction = this.state.version;
+      this.#groupChangesAfter(before.version);
       return done.map(({ result }) => result);
     }
     this.#rollBack(before);
@@ -91,15 +90,15 @@ export class NaiveModel {
 
   /** Returns the keys that a transaction sees. Changes after version `before` are the transaction's own. */
   #found(before: number): FoundKey[] {
-    const { moments, historyFrom } = this;
+    const { moments } = this;
     const transactionOf = (version: number): number => {
       if (version > before) return OWN_VERSION;
-      return version <= historyFrom ? version : (moments[version]?.transaction ?? version);
+      return moments[version]?.transaction ?? version;
     };
     return this.visible().map(([key, { version, value, lease }]) => {
       let created = version;
       let changes = 1;
-      while (created > historyFrom) {
+      while (created > 0) {
         const earlier = moments[created - 1]?.keys.get(key);
         if (earlier === undefined) break;
         created = earlier.version;
@@ -112,7 +111,7 @@ export class NaiveModel {
 
   #transact(transaction: TransactionRequest | null, stampMs: number): OpResult {
     if (transaction === null) return { status: 'not-applied', version: 0 };
-    this.state.expiredAtMs = Math.max(this.state.expiredAtMs, stampMs);
+    this.#expireAtOnce(stampMs);
     const held = decide(this.#found(Infinity), transaction);
     for (const key of putsOf(transaction, held)) this.#dropDue(key, stampMs);
     const before = structuredClone(this.state);
@@ -134,7 +133,7 @@ export class NaiveModel {
       this.#rollBack(before);
       return { status: typeof result === 'string' ? result : 'quota-exceeded', version: 0 };
     }
-    for (const made of this.moments.slice(before.version + 1)) made.transaction = this.state.version;
+    this.#groupChangesAfter(before.version);
     const { version } = this.state;
     const value = encodeResult(result);
     return { status: 'ok', version, value, flags: 0, outcome: decodeResult(transaction, version, value) };
@@ -181,17 +180,42 @@ export class NaiveModel {
   expire(stampMs: number): void {
     this.#stampMs = stampMs;
     this.#flushDue(stampMs);
+    this.#expireAtOnce(stampMs);
+    // These keys had already expired when they were written.
+    for (const key of this.#expiredKeys(0, stampMs)) this.#remove(key);
+  }
+
+  /** Removes the leases and keys that have expired since the last call, in one transaction. */
+  #expireAtOnce(stampMs: number): void {
+    const { version, expiredAtMs } = this.state;
     this.state.expiredAtMs = stampMs;
+    for (const lease of this.#endedLeases(stampMs)) this.#removeLease(lease);
+    for (const key of this.#expiredKeys(expiredAtMs, stampMs)) this.#remove(key);
+    this.#groupChangesAfter(version);
+  }
+
+  #endedLeases(stampMs: number): number[] {
+    const ended = [...this.state.leases].filter(([, { expiresAtMs }]) => expiresAtMs <= stampMs);
+    return ended.sort(([a, x], [b, y]) => x.expiresAtMs - y.expiresAtMs || a - b).map(([id]) => id);
+  }
+
+  #expiredKeys(afterMs: number, stampMs: number): string[] {
+    const due = [...this.state.keys].filter(
+      ([, { expiresAtMs }]) => expiresAtMs > afterMs && expiresAtMs <= stampMs,
+    );
+    return due
+      .sort(([a, x], [b, y]) => x.expiresAtMs - y.expiresAtMs || (a < b ? -1 : 1))
+      .map(([key]) => key);
+  }
+
+  #removeLease(id: number): void {
     const { keys, leases } = this.state;
-    const ended = [...leases].filter(([, { expiresAtMs }]) => expiresAtMs <= stampMs);
-    ended.sort(([a, x], [b, y]) => x.expiresAtMs - y.expiresAtMs || a - b);
-    for (const [id] of ended) {
-      for (const key of [...keys.keys()].toSorted()) if (keys.get(key)?.lease === id) this.#remove(key);
-      leases.delete(id);
-    }
-    const due = [...keys].filter(([, { expiresAtMs }]) => expiresAtMs !== 0 && expiresAtMs <= stampMs);
-    due.sort(([a, x], [b, y]) => x.expiresAtMs - y.expiresAtMs || (a < b ? -1 : 1));
-    for (const [key] of due) this.#remove(key);
+    leases.delete(id);
+    for (const key of [...keys.keys()].toSorted()) if (keys.get(key)?.lease === id) this.#remove(key);
+  }
+
+  #groupChangesAfter(version: number): void {
+    for (const made of this.moments.slice(version + 1)) made.transaction = this.state.version;
   }
 
   /** Returns the keys that a read sees, now or at a past version. */
@@ -288,7 +312,10 @@ export class NaiveModel {
         if (lease === undefined || !this.#isAlive(op.lease, stampMs)) {
           return ok({ status: 'lease-not-found', version: 0 });
         }
-        lease.expiresAtMs = op.op === 'lease-revoke' ? 0 : stampMs + lease.ttlMs;
+        const { version } = state;
+        if (op.op === 'lease-revoke') this.#removeLease(op.lease);
+        else lease.expiresAtMs = stampMs + lease.ttlMs;
+        this.#groupChangesAfter(version);
         return ok({ status: 'ok', version: 0 });
       }
       case 'access':

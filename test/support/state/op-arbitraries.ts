@@ -1,5 +1,4 @@
 import * as fc from 'fast-check';
-import { RELEASE } from '#dist/common/releases.js';
 import { EXPIRED } from '#dist/api/fields.js';
 import { table, type AnyRow, type NamedField, type OpName } from '#dist/api/operations.js';
 import type { KeyOp, Op } from '#dist/api/ops.js';
@@ -42,8 +41,7 @@ function arbitraryOf(
   return usual === undefined ? orNull : fc.oneof(fc.constant(usual), orNull);
 }
 
-function opsOf({ name, hasKey, fields: all }: AnyRow, parts: OpParts, release: number): fc.Arbitrary<Op> {
-  const fields = all.filter(({ kind }) => kind !== 'clientName' || release >= 3);
+function opsOf({ name, hasKey, fields }: AnyRow, parts: OpParts): fc.Arbitrary<Op> {
   const drawn: Record<string, fc.Arbitrary<unknown>> = { op: fc.constant(name) };
   if (hasKey) drawn['key'] = parts.key;
   for (const field of fields) drawn[field.name] = arbitraryOf(field, parts);
@@ -54,24 +52,17 @@ function opsOf({ name, hasKey, fields: all }: AnyRow, parts: OpParts, release: n
 }
 
 /** Generates operations of the types that `isWanted` selects, with any valid fields. */
-const opsOfAll = (parts: OpParts, release: number, isWanted: (row: AnyRow) => boolean): fc.Arbitrary<Op> =>
+const opsOfAll = (parts: OpParts, isWanted: (row: AnyRow) => boolean): fc.Arbitrary<Op> =>
   fc.oneof(
     ...table
       .filter(isWanted)
-      .map((row) => ({ weight: weights[row.name] ?? 3, arbitrary: opsOf(row, parts, release) })),
+      .map((row) => ({ weight: weights[row.name] ?? 3, arbitrary: opsOf(row, parts) })),
   );
 
-/** Generates the operations that a cluster supports at this release. */
-export const allOps = (parts: OpParts, clusterRelease = 1): fc.Arbitrary<Op> =>
-  opsOfAll(parts, clusterRelease, ({ release }) => release <= clusterRelease);
+export const allOps = (parts: OpParts): fc.Arbitrary<Op> => opsOfAll(parts, () => true);
 
-export const keyOps = (parts: OpParts, clusterRelease = 1): fc.Arbitrary<KeyOp> =>
-  opsOfAll(
-    parts,
-    clusterRelease,
-    ({ release, hasKey }) => hasKey && release <= clusterRelease,
-  ) as fc.Arbitrary<KeyOp>;
+export const keyOps = (parts: OpParts): fc.Arbitrary<KeyOp> =>
+  opsOfAll(parts, ({ hasKey }) => hasKey) as fc.Arbitrary<KeyOp>;
 
 /** Generates the operations that clients may send by RPC. */
-export const publicOps = (parts: OpParts): fc.Arbitrary<Op> =>
-  opsOfAll(parts, RELEASE, ({ isPublic }) => isPublic);
+export const publicOps = (parts: OpParts): fc.Arbitrary<Op> => opsOfAll(parts, ({ isPublic }) => isPublic);

@@ -1,12 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { tooNew } from '../../../api/operations.ts';
 import { KvraftError } from '../../../common/errors.ts';
-import { RELEASE } from '../../../common/releases.ts';
 import { makeToken } from '../../../common/token.ts';
-import { accessEntries, type Token } from '../../../state/access/access.ts';
-import { isSavedAccess } from '../../../state/access/saved-access.ts';
-import { decodeCommand, encodeCommand } from '../../../state/commands.ts';
+import type { Token } from '../../../state/access/access.ts';
 import { KvStateMachine } from '../../../state/machine/machine.ts';
 import { MemoryStorage } from '../../../state/values/memory-storage.ts';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';
@@ -26,7 +22,7 @@ class Bench {
   readonly service: TestService;
   readonly script: AccessScript;
 
-  constructor(release = RELEASE) {
+  constructor() {
     const { clock, machine, made } = this;
     this.service = new TestService(clock, machine, {
       logTime: { nowMs: () => clock.monotonicMs(), isCurrent: true },
@@ -37,7 +33,7 @@ class Bench {
           else done({ ok: false, error: new KvraftError('TIMEOUT', 'no majority') });
         }),
     });
-    this.script = new AccessScript(machine, release);
+    this.script = new AccessScript(machine);
     const reading = { epochMsMin: EPOCH_MS, epochMsMax: EPOCH_MS, isAfterDowntime: false };
     machine.apply(machine.clockCommand(reading), 0);
     this.script.change(
@@ -144,15 +140,4 @@ test('a token that is revoked while its first login waits stays revoked', () => 
   bench.script.change({ action: 'remove-token', token: bench.made.id });
   bench.end();
   assert.deepEqual([principal.user, bench.token], ['', undefined]);
-});
-
-test('cluster version 4 stores and accepts no details of tokens', () => {
-  const old = new Bench(4);
-  assert.equal(old.logIn().user, 'app');
-  assert.deepEqual([old.token, old.proposals.length], [{ hash: old.made.hash, endsAtMs: 0 }, 0]);
-  assert.equal(decodeCommand(encodeCommand({ command: 'note-token-use', tokens: ['a'] }), 4), null);
-  const change = { action: 'add-token', user: 'app', token: 'a', hash: 'a', ttlMs: 0, label: 'a' } as const;
-  assert.match(tooNew([{ op: 'access', change }], 4)?.message ?? '', /labeling a token requires version 5/);
-  const [user] = accessEntries(new Bench().machine.internals.storage);
-  assert.deepEqual([isSavedAccess(...user!, 4), isSavedAccess(...user!, 5)], [false, true]);
 });

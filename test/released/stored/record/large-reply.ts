@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { connect } from 'kvraft';
 import { limits } from '#dist/common/limits.js';
-import { REPLY_PART_BYTES } from '#dist/state/legacy/reply-parts.js';
 import { ProcessCluster } from '../../../support/processes.ts';
 import { RedisConnection } from '../../interfaces/redis-connection.ts';
 import { NumberedBatches } from '../rpc.ts';
 import { startOne } from './collections.ts';
 import { saveCluster, stateStored } from './save.ts';
+
+const REPLY_PART_BYTES = 1024 * 1024;
 
 /** Records a session with a large reply, which release 4 stores in three parts, and a small reply after it. */
 export async function recordLargeReply(file: string): Promise<void> {

@@ -25,7 +25,6 @@ function loadMachine(storage: StateStorage, separatedBytesMin: number): KvStateM
 /** Applies the log entry with this index. The log is a function of the index, so that any process can replay it. */
 function applyEntry(machine: KvStateMachine, index: number): void {
   if (index === 1) {
-    machine.upgrade(3, index);
     register(machine, index);
   }
   const prng = createPrng(index);

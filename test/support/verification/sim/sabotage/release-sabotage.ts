@@ -1,5 +1,5 @@
 import { needFor, RELEASE } from '#dist/common/releases.js';
-import { Migration } from '#dist/state/legacy/migration.js';
+import { Migration } from '#dist/state/keys/record-migration.js';
 import { ClusterRelease } from '#dist/replication/replica/members/cluster-release.js';
 import { patch } from './patch.ts';
 import type { Sabotage } from './sabotage.ts';

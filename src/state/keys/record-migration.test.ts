@@ -13,6 +13,7 @@ import {
   type Opened,
 } from '#test/support/state/kv.js';
 import { hasHistory, historyOf, recordKey, type KeyHistory } from '../format/records.ts';
+import { upgradedFromRelease1 } from '#test/support/state/release-1.js';
 import { sample } from '#test/support/full.js';
 
 const records = ({ storage }: Opened): [string, Uint8Array][] =>
@@ -35,22 +36,14 @@ function migrate({ machine }: Opened): number {
 }
 
 function filled(keys: number): { opened: Opened; client: Client } {
-  const opened = open({ purgedRecordsMax: 10, sessionTtlMs: 1e9 });
-  const client = new Client(opened.machine);
-  for (let i = 0; i < keys; i++) client.do(i, set(`key ${i}`, `value ${i}`, { flags: i }));
-  return { opened, client };
+  const opened = open({ purgedRecordsMax: 10, sessionTtlMs: 1e9 }, upgradedFromRelease1(keys));
+  return { opened, client: new Client(opened.machine) };
 }
-
-test('a release 1 record keeps its format until the cluster is upgraded', () => {
-  const { opened } = filled(5);
-  migrate(opened);
-  assert(records(opened).every(([, record]) => !hasHistory(record)));
-});
 
 test('the migration adds a history to every record, in batches, without changing its contents', () => {
   const { opened } = filled(95);
   const before = records(opened).map(([key]) => [key, { ...opened.machine.get(key)! }]);
-  opened.machine.upgrade(2, 100);
+  assert(records(opened).every(([, record]) => !hasHistory(record)));
   assert(migrate(opened) >= 10, 'each batch has ten records');
   assert(records(opened).every(([, record]) => hasHistory(record)));
   assert.deepEqual(
@@ -64,7 +57,6 @@ test('the migration adds a history to every record, in batches, without changing
 
 test('an interrupted migration resumes where it stopped', () => {
   const { opened } = filled(95);
-  opened.machine.upgrade(2, 100);
   for (let i = 0; i < 4; i++) expire(opened.machine, opened.machine.nextDeadlineMs()!);
   checkSaved(opened);
   const restarted = open({ purgedRecordsMax: 10, sessionTtlMs: 1e9 }, opened.storage.copy());
@@ -73,19 +65,8 @@ test('an interrupted migration resumes where it stopped', () => {
   assert.equal(restarted.machine.stateHash(), opened.machine.stateHash());
 });
 
-test('a repeated upgrade changes nothing', () => {
-  const { opened } = filled(5);
-  opened.machine.upgrade(2, 100);
-  migrate(opened);
-  const hash = opened.machine.stateHash();
-  opened.machine.upgrade(2, 5_000);
-  opened.machine.upgrade(1, 5_000);
-  assert.equal(opened.machine.stateHash(), hash);
-});
-
 test("a record's history has the version that created the key and its number of changes", () => {
   const { opened, client } = filled(1);
-  opened.machine.upgrade(2, 1);
   migrate(opened);
   client.do(200, set('a', 'first'));
   const { version } = client.do(200, set('a', 'second', { ttlMs: 500 }));
@@ -107,7 +88,6 @@ test('records written by one atomic batch carry the version of its last change',
   const property = fc.property(batches, (steps) => {
     const opened = open({ sessionTtlMs: 1e9 });
     const client = new Client(opened.machine);
-    opened.machine.upgrade(2, 0);
     const expected = new Map<string, KeyHistory>();
     for (const { atomic, ops } of steps) {
       const from = opened.machine.version + 1;

@@ -20,7 +20,7 @@ const INTERVAL_MS = 20;
 const RECORDS = prefixRange(namespaces.record);
 
 /**
- * Adds a history to release 1 records in batches, once the cluster has been upgraded to release 2. The state
+ * Adds a history to release 1 records in batches. The upgrade from release 1 starts it. The state
  * hash covers records, so the migration runs in expire commands, where all servers migrate the same records
  * at the same log index.
  *
@@ -42,12 +42,6 @@ export class Migration {
 
   load(state: MigrationState): void {
     this.#state = state;
-  }
-
-  /** Starts the migration. All records written from now on have a history. */
-  begin(stampMs: number): void {
-    this.#state = { dueMs: Math.max(stampMs, 1), cursor: '' };
-    this.#storage.prepareScan?.(namespaces.record);
   }
 
   /** The log time of the next batch, or null. */

@@ -1,7 +1,7 @@
 import { databaseOf, DEFAULT_DATABASES } from '../../api/redis/request.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { parseExpiryKey } from '../format/expiry.ts';
-import type { KeySpace } from '../keys/key-space.ts';
+import type { KeySpace } from './key-space.ts';
 import { changeRecord, timeBase } from '../format/records.ts';
 import { MetadataEntry } from '../format/metadata.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
@@ -14,8 +14,9 @@ const INTERVAL_MS = 20;
 const INDEX = prefixRange(namespaces.expiry);
 
 /**
- * Release 3 stores the expiry times of Redis keys in log time. This moves them to elapsed time in batches, so that they count
- * downtime too. The numbers stay the same, because the two time bases are equal when the migration begins.
+ * Until the first clock command, as throughout release 3, the expiry times of Redis keys are stored in log time. This moves them to
+ * elapsed time in batches, so that they count downtime too. The numbers stay the same, because the two time bases are equal when the
+ * migration begins.
  */
 export class ExpiryMigration {
   readonly #storage: StateStorage;
