@@ -6,32 +6,26 @@ import {
   type RestoreOrigin,
 } from '../api/backup-notes.ts';
 import type { Flush } from '../api/redis/flushes.ts';
-import { feature } from '../api/rpc/rpc-handshake.ts';
 import { parseReply } from '../api/rpc/rpc-replies.ts';
 import type { Client } from '../client/index.ts';
-import { KvClient } from '../client/kv-client.ts';
 import type { Descent } from './lineage.ts';
 import { ask } from './promised.ts';
 
 const REQUEST_MS_MAX = 15_000;
 
-/** The fields of a server's status that concern backups and restores. Earlier versions lack some. */
+/** The fields of a server's status that concern backups and restores. */
 export interface BackupFacts {
-  readonly version?: number;
+  readonly version: number;
   readonly formerClusterIds?: readonly string[];
   readonly restoredFrom?: RestoreOrigin;
-  readonly lastBackupAt?: number | null;
+  readonly lastBackupAt: number | null;
   readonly backupReport?: BackupReport;
   readonly redisFlushes?: readonly Flush[];
 }
 
-const takesNotes = (client: Client): boolean =>
-  ((KvClient.partsOf(client).core.link?.welcome.features ?? feature.backupNotes) & feature.backupNotes) !== 0;
-
 export async function backupFactsOf(client: Client, signal: AbortSignal): Promise<BackupFacts> {
-  if (!takesNotes(client)) return {};
   const text = await ask(client, signal, { type: 'describe' }, parseReply.describe, REQUEST_MS_MAX);
-  return (JSON.parse(text) as { readonly status?: BackupFacts }).status ?? {};
+  return (JSON.parse(text) as { readonly status: BackupFacts }).status;
 }
 
 /** `nowMs` is on the cluster's clock. */
@@ -45,9 +39,7 @@ export async function descentOf(client: Client, signal: AbortSignal, nowMs: numb
   return { clusterId, ancestors: [...new Set([...parents, ...formerClusterIds])], sinceMs };
 }
 
-/** Does nothing in a cluster that has no place for notes. */
 export async function sendNote(client: Client, signal: AbortSignal, note: BackupNote): Promise<void> {
-  if (!takesNotes(client)) return;
   const request = { type: 'backup-note', ...note, text: note.text.slice(0, NOTE_CHARS_MAX) } as const;
   await ask(client, signal, request, parseReply.done, REQUEST_MS_MAX);
 }

@@ -2,7 +2,7 @@
 import { parseReply } from '../api/rpc/rpc-replies.ts';
 import type { Client } from '../client/index.ts';
 import { Archiver, type ArchiverOptions } from './archive/archiver.ts';
-import { ClusterFeed, requireContinuousBackups, type Feed } from './archive/cluster-feed.ts';
+import { ClusterFeed, type Feed } from './archive/cluster-feed.ts';
 import { LocationWriter, type Encryption } from './location-writer.ts';
 import { ask } from './promised.ts';
 import type { Connector, Reconnect } from './servers.ts';
@@ -46,6 +46,5 @@ export async function backUpContinuously(
 
 /** Makes the cluster stop reporting on a continuous or scheduled backup, and on its verification. */
 export async function discontinueBackups(client: Client, signal: AbortSignal): Promise<void> {
-  requireContinuousBackups(client);
   await ask(client, signal, { type: 'backup-progress', index: 0, timeMs: 0 }, parseReply.done);
 }

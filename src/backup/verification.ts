@@ -44,7 +44,7 @@ export async function keepVerifying({
   isPending,
   verify,
 }: Verification): Promise<void> {
-  /** Before cluster version 5, only this command knows of its verifications. */
+  /** A server that lags does not report this command's last verification yet. */
   let own = { clusterId: '', dueMs: 0 };
   const dueAfter = (triedAtMs: number, failure: string): number =>
     triedAtMs + (failure === '' ? everyMs : Math.min(everyMs, AGAIN_MS));

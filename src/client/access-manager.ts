@@ -1,9 +1,8 @@
-import { invalid, KvraftError } from '../common/errors.ts';
-import { releaseOf } from '../common/releases.ts';
+import { invalid } from '../common/errors.ts';
 import { hashPassword } from '../common/password-hash.ts';
 import { makeToken } from '../common/token.ts';
 import { parseReply, type AccessPage } from '../api/rpc/rpc-replies.ts';
-import { excessOf, tooNew, type UserChange, type AccessChange } from '../api/rpc/rpc-requests.ts';
+import { excessOf, type UserChange, type AccessChange } from '../api/rpc/rpc-requests.ts';
 import {
   accessFailure,
   checkedCommand,
@@ -14,7 +13,6 @@ import {
   checkedRule,
   checkedTokenId,
   checkedQuota,
-  serversTooOld,
 } from '../api/wire/access-changes.ts';
 import { settingFault, settingNamed, SETTINGS } from '../api/settings.ts';
 import type { SettingInfo, Settings } from './settings.ts';
@@ -83,13 +81,6 @@ export class AccessManager implements Access {
   async setRole(name: string, options: RoleOptions): Promise<void> {
     checkOptions(options, optionNames.role);
     const change = { action: 'set-role', role: checkedRole(name), grants: grantsOf(options) } as const;
-    // A server before release 4, which reports no settings, would refuse the change without saying why.
-    const newer = change.grants.backup ? 'the backup permission' : change.grants.deny && 'denied commands';
-    if (newer !== undefined && (await pageFrom(this.#sender, '', options)).settings === undefined)
-      throw new KvraftError(
-        'UNSUPPORTED_VERSION',
-        `this server is too old for ${newer}: upgrade it to kvraft 0.4.0 or later`,
-      );
     await this.change(change, options);
   }
 
@@ -235,15 +226,8 @@ export async function* accessPages(sender: Sender, options: CallOptions): AsyncG
   }
 }
 
-async function pageFrom(sender: Sender, after: string, options: CallOptions): Promise<AccessPage> {
-  try {
-    return await sender.ask({ type: 'access', after }, parseReply.access, options);
-  } catch (error) {
-    // A release 1 server does not know this request type.
-    const isOld = error instanceof KvraftError && error.code === 'UNSUPPORTED_VERSION';
-    throw (isOld && tooNew([{ op: 'access', change: null }], 1)) || error;
-  }
-}
+const pageFrom = (sender: Sender, after: string, options: CallOptions): Promise<AccessPage> =>
+  sender.ask({ type: 'access', after }, parseReply.access, options);
 
 const LIMITS = ['keys', 'bytes', 'requests'] as const;
 
@@ -295,11 +279,10 @@ export class SettingsManager implements Settings {
       settingSources,
       requestMemoryBytes: safeMax,
     } = await pageFrom(this.#sender, '', options);
-    if (settings === undefined) throw serversTooOld('listing the settings', releaseOf('replicatedSettings'));
     return Object.entries(SETTINGS).flatMap(([name, { default: byDefault, unit, description }]) => {
       const value = settings[name];
       if (value === undefined) return [];
-      const source = settingSources?.[name] ?? (value === byDefault ? 'default' : 'cluster');
+      const source = settingSources[name] ?? 'default';
       const info = { name, value, source, default: byDefault, unit, description };
       return name === 'redisRequestMemoryBytesMax' && safeMax !== undefined ? { ...info, safeMax } : info;
     });

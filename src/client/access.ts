@@ -28,21 +28,20 @@ export interface UserOptions extends CallOptions {
 }
 
 export interface RoleOptions extends CallOptions, Grants {
-  /** Allows taking backups, which contain all keys. Requires cluster version 4. */
+  /** Allows taking backups, which contain all keys. */
   readonly backup?: boolean;
   /**
    * Redis commands that the role's users cannot run, whatever their other roles allow, such as `flushall`, `config|get`
-   * or all of `client`. Requires cluster version 4.
+   * or all of `client`.
    */
   readonly deny?: readonly string[];
   /**
    * Administrative Redis commands that the role's users can run as an administrator would, such as `config|set` or all of `latency`.
-   * Requires cluster version 6.
    */
   readonly allow?: readonly string[];
   /**
    * Redis's ACL rules for keys, channels and commands, such as `~app:*`, `%R~config:?`, `&news:*`, `+@read` or `-keys`. A key pattern
-   * applies in every Redis database. Requires cluster version 6.
+   * applies in every Redis database.
    */
   readonly rules?: readonly Bytes[];
 }
@@ -50,7 +49,7 @@ export interface RoleOptions extends CallOptions, Grants {
 export interface TokenOptions extends CallOptions {
   /** The token's lifetime in milliseconds. By default, the token does not expire. */
   readonly ttl?: number;
-  /** Describes the token in `list`, in up to 128 characters. Requires cluster version 5. */
+  /** Describes the token in `list`, in up to 128 characters. */
   readonly label?: string;
 }
 

@@ -1,10 +1,7 @@
 import type { Clock } from '../base/clock.ts';
-import { KvraftError } from '../common/errors.ts';
 import type { Fields } from '../common/fields.ts';
-import { feature } from '../api/rpc/rpc-handshake.ts';
 import { parseReply, type RpcBackup, type RpcSnapshot } from '../api/rpc/rpc-replies.ts';
 import type { RpcRequest } from '../api/rpc/rpc-requests.ts';
-import { addressText } from './address.ts';
 import type { CallDone } from './calls.ts';
 import type { ClientCore } from './core.ts';
 import type { Link } from './link.ts';
@@ -42,9 +39,6 @@ export class BackupReader {
 
   /** Starts a backup that includes all acknowledged writes or, with `stale`, the server's local state. */
   open(stale: boolean, done: (outcome: CallOutcome<RpcBackup>) => void): void {
-    const { link } = this.#core;
-    if (link !== null && (link.welcome.features & feature.backups) === 0)
-      return this.#clock.defer(() => done({ ok: false, error: tooOld(link) }));
     this.#open({ type: 'backup', stale }, parseReply.backup, done);
   }
 
@@ -113,9 +107,3 @@ export class BackupReader {
     this.#core.call({ request, parse, deadlineMs, waits: false, only }, done);
   }
 }
-
-const tooOld = ({ server }: Link): KvraftError =>
-  new KvraftError(
-    'UNSUPPORTED_VERSION',
-    `server ${addressText(server.address)} does not support backups: upgrade it to kvraft 0.2.0 or later`,
-  );

@@ -1,13 +1,10 @@
 /** The number of Redis databases that a cluster has. */
 import { DEFAULT_DATABASES } from '../api/collections/commands.ts';
-import { hasCode, invalid } from '../common/errors.ts';
+import { invalid } from '../common/errors.ts';
 import type { CallOptions, Client } from './index.ts';
 
 export async function databaseCount(client: Client, options: CallOptions = {}): Promise<number> {
-  const settings = await client.settings.list(options).catch((error: unknown) => {
-    if (hasCode(error, 'UNSUPPORTED_VERSION')) return [];
-    throw error;
-  });
+  const settings = await client.settings.list(options);
   return settings.find(({ name }) => name === 'redisDatabases')?.value ?? DEFAULT_DATABASES;
 }
 

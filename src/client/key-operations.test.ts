@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { RELEASE } from '../common/releases.ts';
 import type { Client } from './client.ts';
 import { FakeCluster } from '#test/support/client/fake-cluster.js';
 import { openClient } from './open-client.ts';
@@ -11,10 +12,9 @@ interface Bench {
   readonly done: <T>(call: Promise<T>) => Promise<T>;
 }
 
-async function open(release = 2): Promise<Bench> {
+async function open(): Promise<Bench> {
   const cluster = new FakeCluster(1);
-  const { scheduler, process, prng, dial, machine } = cluster;
-  machine.upgrade(release, 0);
+  const { scheduler, process, prng, dial } = cluster;
   const done = async <T>(call: Promise<T>): Promise<T> => {
     // Avoid an unhandled rejection. The caller awaits the returned promise.
     call.catch(() => undefined);
@@ -80,13 +80,13 @@ test('getset returns the previous value, even if it is empty', async () => {
 });
 
 test('an operation that needs a newer cluster version fails alone, with upgrade instructions', async () => {
-  const { cluster, db, done } = await open(1);
-  const calls = [db.put('a', '1'), db.getset('a', '2'), db.put('b', '1')] as const;
+  const { cluster, db, done } = await open();
+  const calls = [db.put('a', '1'), db.settings.set('redisRdbVersion', 11), db.put('b', '1')] as const;
   for (const call of calls) call.catch(() => undefined);
   await done(calls[0]);
   await done(calls[2]);
   const refusal = { code: 'UNSUPPORTED_VERSION', outcome: 'not-applied', message: /kvraft upgrade --finish/ };
   await assert.rejects(calls[1], refusal);
-  cluster.machine.upgrade(2, 0);
-  assert.equal((await done(db.getset('a', '2'))).previous?.string(), '1');
+  cluster.machine.upgrade(RELEASE, 0);
+  await done(db.settings.set('redisRdbVersion', 11));
 });

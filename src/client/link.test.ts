@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { nodeClock } from '../base/node-clock.ts';
-import { allFeatures, encodeWelcome } from '../api/rpc/rpc-handshake.ts';
+import { allFeatures, encodeWelcome, feature } from '../api/rpc/rpc-handshake.ts';
 import { encodeReply, parseReply } from '../api/rpc/rpc-replies.ts';
 import { encodeRequest } from '../api/rpc/rpc-requests.ts';
 import type { CredentialsProvider } from './credentials.ts';
@@ -61,30 +61,27 @@ test('the error for an unreachable host includes the reason for each of its addr
   assert.ok(link.isIdle);
 });
 
-test('keysOnly is omitted from range requests to a release 1 server', async () => {
-  const range = { type: 'range', stale: false, start: '', end: null, reverse: false, entriesMax: 9 } as const;
-  for (const features of [0, allFeatures]) {
-    const { link, stream, written } = new Opened();
+test('a server that lacks a feature of release 6 is refused once, with the remedy', () => {
+  const ofRelease6 = allFeatures & ~feature.replacingRestores;
+  const eventsWith = (features: number): string[] => {
+    const { stream, events } = new Opened();
     stream?.received(welcome(features));
-    const id = link.send({ ...range, keysOnly: true }, parseReply.range, () => undefined);
-    await setImmediate();
-    assert.deepEqual(written.at(-1), encodeRequest(id, { ...range, keysOnly: features !== 0 }));
-  }
+    return events;
+  };
+  assert.deepEqual(eventsWith(ofRelease6), ['welcome']);
+  for (const features of [0, ofRelease6 & ~feature.backupNotes])
+    assert.match(eventsWith(features).join('\n'), /^server far:8000 runs .* upgrade to 0\.6\.0 first.*$/);
 });
 
 test('a request that the server is too old for fails with UNSUPPORTED_VERSION', async () => {
   const get = { type: 'get', stale: false, keys: ['k'] } as const;
   const history = { type: 'history', key: 'k', before: 0, changesMax: 1 } as const;
-  for (const [features, request, message, code] of [
-    [0, history, 'there is no request of type 25', 'UNSUPPORTED_VERSION'],
-    [allFeatures, history, 'unknown request type 25', 'UNSUPPORTED_VERSION'],
-    [0, { ...get, past: { version: 1 } }, 'too many fields', 'UNSUPPORTED_VERSION'],
-    [0, { type: 'watch', prefix: '', from: 0, previous: true }, 'too many fields', 'UNSUPPORTED_VERSION'],
-    [0, get, 'a key is empty', 'INVALID_ARGUMENT'],
-    [allFeatures, { ...get, past: { version: 9 } }, 'no such version', 'INVALID_ARGUMENT'],
+  for (const [request, message, code] of [
+    [history, 'unknown request type 25', 'UNSUPPORTED_VERSION'],
+    [{ ...get, past: { version: 9 } }, 'no such version', 'INVALID_ARGUMENT'],
   ] as const) {
     const { link, stream } = new Opened();
-    stream?.received(welcome(features));
+    stream?.received(welcome(allFeatures));
     const reply = await new Promise<LinkReply<unknown>>((resolve) => {
       const id = link.send(request, parseReply.done, resolve);
       const error = { code: 'INVALID_ARGUMENT', message, retryable: false, leaderId: null };

@@ -11,9 +11,11 @@ import {
 } from '../common/errors.ts';
 import type { Fields } from '../common/fields.ts';
 import { FrameDecoder } from '../common/frame.ts';
+import { OUTDATED_SERVER } from '../common/outdated-servers.ts';
 import { tlsFault } from '../common/tls/tls-faults.ts';
 import {
   allClientFeatures,
+  allFeatures,
   decodeAnswer,
   encodeHello,
   SHUT_OUT,
@@ -61,6 +63,9 @@ export interface LinkOptions {
   readonly handler: LinkHandler;
 }
 
+/** The features of every server that this client supports. */
+const REQUIRED_FEATURES = allFeatures & ~feature.replacingRestores;
+
 const knownCodes: ReadonlySet<string> = new Set(errorCodes);
 
 /** One connection to one server. Performs the handshake, sends requests and dispatches replies. */
@@ -82,7 +87,7 @@ export class Link {
   #isShutOut = false;
   #isRetiring = false;
   #retiredTicks = 0;
-  /** Null if the client has no credentials or the server does not support login. */
+  /** Null if the client has no credentials. */
   #login: Login | null = null;
   /** Null until the server's welcome message has arrived. */
   #liveness: Liveness | null = null;
@@ -149,7 +154,7 @@ export class Link {
         const value = parse(fields);
         return () => done({ kind: 'ok', value });
       },
-      fail: (reply) => done(reply.kind === 'error' ? this.#refused(request, reply.error) : reply),
+      fail: (reply) => done(reply.kind === 'error' ? this.#refused(reply.error) : reply),
     });
   }
 
@@ -162,8 +167,8 @@ export class Link {
   }
 
   /** If the server no longer accepts the client's login, logs in again and makes the error retryable. */
-  #refused(request: RpcRequest, error: KvraftError): LinkReply<never> {
-    if (isTooNew(request, error, this.welcome)) {
+  #refused(error: KvraftError): LinkReply<never> {
+    if (error.code === 'INVALID_ARGUMENT' && UNKNOWN_TO_SERVER.test(error.message)) {
       const message = `${this.#name} runs a version of kvraft that is too old for this request: upgrade all servers, and then run kvraft upgrade --finish`;
       return { kind: 'error', error: new KvraftError('UNSUPPORTED_VERSION', message, { cause: error }) };
     }
@@ -290,6 +295,8 @@ export class Link {
     } else if (answer.kind === 'other-version') {
       const versions = `it uses protocol version ${answer.version}, but this client uses ${RPC_VERSION}`;
       this.#fail('UNSUPPORTED_VERSION', `is incompatible: ${versions}`, false);
+    } else if ((answer.welcome.features & REQUIRED_FEATURES) !== REQUIRED_FEATURES) {
+      this.#fail('UNSUPPORTED_VERSION', OUTDATED_SERVER, false);
     } else if (this.#options.clusterId !== '' && answer.welcome.clusterId !== this.#options.clusterId) {
       const { clusterId } = answer.welcome;
       const message = `belongs to another cluster: ${clusterId} instead of ${this.#options.clusterId}`;
@@ -300,18 +307,17 @@ export class Link {
       this.#isShutOut = (welcome.features & SHUT_OUT) !== 0;
       this.#liveness = new Liveness(welcome.leaderId !== null);
       const { name } = this.#options;
-      if (name !== undefined && (welcome.features & feature.clientNames) !== 0)
-        this.send({ type: 'set-name', name }, parseReply.done, () => undefined);
+      if (name !== undefined) this.send({ type: 'set-name', name }, parseReply.done, () => undefined);
       const done = (): void => this.#options.handler.welcomed(this, welcome);
-      this.#login = this.#loginTo(welcome);
+      this.#login = this.#newLogin();
       if (this.#login === null) done();
       else this.#login.begin(done);
     }
   }
 
-  #loginTo({ features }: RpcWelcome): Login | null {
+  #newLogin(): Login | null {
     const { credentials } = this.#options;
-    if (credentials === null || (features & feature.login) === 0) return null;
+    if (credentials === null) return null;
     if (credentials.isOfSecret === true && !this.#isShutOut) return null;
     return new Login(credentials, {
       ask: (request, pending) => this.#ask(request, pending),
@@ -396,23 +402,8 @@ export const leaderless = (): KvraftError =>
 const retryable = ({ code, message, outcome, cause }: KvraftError): KvraftError =>
   new KvraftError(code, message, { retryable: true, outcome, cause });
 
-/** The messages with which servers of all releases reject a request type or an operation that they do not know. */
-const UNKNOWN_TO_SERVER =
-  /(there is no request of type|unknown request type) \d+$|(an operation that is none|invalid operation)$/;
-
-const needsMoments = (request: RpcRequest): boolean =>
-  request.type === 'redis'
-    ? request.request?.at !== undefined
-    : 'past' in request && 'timeMs' in (request.past ?? {});
-
-/** A server reports what was added after its release as a malformed request. Release 1 announces no features. */
-const isTooNew = (request: RpcRequest, { code, message }: KvraftError, { features }: RpcWelcome): boolean =>
-  code === 'INVALID_ARGUMENT' &&
-  (UNKNOWN_TO_SERVER.test(message) ||
-    ((features & feature.moments) === 0 && needsMoments(request)) ||
-    (features === 0 &&
-      (('past' in request && request.past !== undefined) ||
-        ('previous' in request && request.previous !== undefined))));
+/** The messages with which a server rejects a request type or an operation of a later release. */
+const UNKNOWN_TO_SERVER = /(unknown request type \d+|invalid operation)$/;
 
 /** Maps error codes from newer servers, which this client does not know, to `INTERNAL`. */
 const known = (code: string): ErrorCode => (knownCodes.has(code) ? (code as ErrorCode) : 'INTERNAL');

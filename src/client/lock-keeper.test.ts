@@ -56,38 +56,21 @@ class Contender {
   }
 }
 
-/** Simulates a client of old servers, which do not know the `turn` request. */
-function ofOldServers(cluster: FakeCluster): ClientCore {
-  const core = cluster.connected();
-  const call = core.call.bind(core);
-  core.call = (request, done) => {
-    if (request.request.type !== 'turn') return call(request, done);
-    const error = new KvraftError('UNSUPPORTED_VERSION', 'the server is too old');
-    cluster.process.clock.defer(() => done({ ok: false, error }, null));
-    return { deadlineMs: Infinity, end: () => undefined };
-  };
-  return core;
-}
-
-for (const [servers, coreOf] of [
-  ['', (cluster: FakeCluster) => cluster.connected()],
-  [' on servers without a wait queue', ofOldServers],
-] as const)
-  test(`a waiter for a long-held lock${servers} does not poll with writes, and gets the lock when it is released`, () => {
-    const cluster = new FakeCluster(1, 3, { changeLogBytesMax: 1_000 });
-    const holder = new Contender(cluster);
-    holder.acquire();
-    const script = new Script(cluster, cluster.connected());
-    for (let i = 0; i < 20; i++) script.append(`other-${i}`, 'x'.repeat(100));
-    script.settle();
-    const before = cluster.applied;
-    const next = new Contender(cluster, 60_000, cluster.process.clock, coreOf(cluster));
-    cluster.scheduler.runFor(5_000);
-    assert(cluster.applied - before < 10, `${cluster.applied - before} commands in 5 s`);
-    assert.equal(next.outcome, null);
-    holder.release();
-    next.acquire();
-  });
+test(`a waiter for a long-held lock does not poll with writes, and gets the lock when it is released`, () => {
+  const cluster = new FakeCluster(1, 3, { changeLogBytesMax: 1_000 });
+  const holder = new Contender(cluster);
+  holder.acquire();
+  const script = new Script(cluster, cluster.connected());
+  for (let i = 0; i < 20; i++) script.append(`other-${i}`, 'x'.repeat(100));
+  script.settle();
+  const before = cluster.applied;
+  const next = new Contender(cluster, 60_000);
+  cluster.scheduler.runFor(5_000);
+  assert(cluster.applied - before < 10, `${cluster.applied - before} commands in 5 s`);
+  assert.equal(next.outcome, null);
+  holder.release();
+  next.acquire();
+});
 
 test('releasing a lock wakes only one waiter', () => {
   const cluster = new FakeCluster(6, 1);

@@ -1,9 +1,8 @@
 import type { Clock } from '../base/clock.ts';
 import { KvraftError } from '../common/errors.ts';
-import { parseReply, type OpResult, type RpcWatchPage } from '../api/rpc/rpc-replies.ts';
-import type { Op, RpcRequest } from '../api/rpc/rpc-requests.ts';
+import { parseReply, type OpResult } from '../api/rpc/rpc-replies.ts';
+import type { Op } from '../api/rpc/rpc-requests.ts';
 import { failureOf } from '../api/wire/op-failures.ts';
-import type { CallRequest } from './calls.ts';
 import type { ClientCore } from './core.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
 import { endError, type CallOutcome, type EndCode, type PendingCall } from './pending-call.ts';
@@ -37,7 +36,6 @@ export class LockKeeper implements PendingCall {
   #done: (outcome: CallOutcome<number>) => void = () => undefined;
   #lease: LeaseKeeper | null = null;
   #call: PendingCall | null = null;
-  readonly #waiting: LockWait;
   #state: 'acquiring' | 'held' | 'over' = 'acquiring';
   #token = 0;
   /** The lease that the lock's key is attached to. */
@@ -47,7 +45,6 @@ export class LockKeeper implements PendingCall {
 
   constructor(options: LockKeeperOptions) {
     this.#options = options;
-    this.#waiting = new LockWait(options, (call) => (this.#call = call));
   }
 
   get deadlineMs(): number {
@@ -139,7 +136,7 @@ export class LockKeeper implements PendingCall {
     } else if (status === 'exists') {
       if (this.#options.failsIfHeld === true)
         this.#fail(new KvraftError('EXISTS', 'the lock is held', { version }));
-      else this.#wait(lease, version);
+      else this.#wait(lease);
     } else if (status === 'lease-not-found') {
       lease.abandon();
       this.#begin();
@@ -162,16 +159,22 @@ export class LockKeeper implements PendingCall {
     lease.revoke(this.#options.clock.monotonicMs() + REVOKE_MS_MAX, () => undefined);
   }
 
-  /** Waits until the key, which has this version, is deleted, and then tries again. */
-  #wait(lease: LeaseKeeper, version: number): void {
-    this.#waiting.start(version, (error) => {
-      if (this.#lease !== lease || this.#state !== 'acquiring') return;
-      this.#call = null;
-      if (error === null) return this.#take(lease);
-      // If the timeout has another cause, such as a lost connection, the lock may not be held at all.
-      const isHeld = error.code === 'TIMEOUT' && error.cause === undefined;
-      this.#fail(isHeld ? stillHeld(error) : error);
-    });
+  /** Waits until the lock may be free, and then tries again. The server wakes its waiters one at a time. */
+  #wait(lease: LeaseKeeper): void {
+    const { core, key, deadlineMs } = this.#options;
+    const request = { type: 'turn', key } as const;
+    this.#call = core.call(
+      { request, parse: parseReply.done, deadlineMs, waits: true, only: null },
+      (outcome) => {
+        if (this.#lease !== lease || this.#state !== 'acquiring') return;
+        this.#call = null;
+        if (outcome.ok) return this.#take(lease);
+        const { error } = outcome;
+        // If the timeout has another cause, such as a lost connection, the lock may not be held at all.
+        const isHeld = error.code === 'TIMEOUT' && error.cause === undefined;
+        this.#fail(isHeld ? stillHeld(error) : error);
+      },
+    );
   }
 
   #leaseLost(lease: LeaseKeeper, error: KvraftError): void {
@@ -214,69 +217,3 @@ const stillHeld = (cause: KvraftError): KvraftError =>
 
 const unexpected = (status: string): KvraftError =>
   new KvraftError('INTERNAL', `the lock request failed: ${status}`, { outcome: 'unknown' });
-
-/** Receives the error that ended the wait, or null if the caller should try to acquire the lock. */
-type WaitDone = (error: KvraftError | null) => void;
-
-/** Waits until a lock may be free. */
-class LockWait {
-  readonly #core: ClientCore;
-  readonly #key: string;
-  readonly #deadlineMs: number;
-  readonly #onCall: (call: PendingCall) => void;
-  /** The version at which the last watch response left off. */
-  #next = 0;
-
-  /** `onCall` receives each call, so that the owner can end it to cancel the wait. */
-  constructor(
-    {
-      core,
-      key,
-      deadlineMs,
-    }: { readonly core: ClientCore; readonly key: string; readonly deadlineMs: number },
-    onCall: (call: PendingCall) => void,
-  ) {
-    this.#core = core;
-    this.#key = key;
-    this.#deadlineMs = deadlineMs;
-    this.#onCall = onCall;
-  }
-
-  /** Waits for a lock whose key has this version. The server wakes its waiters one at a time. */
-  start(version: number, done: WaitDone): void {
-    this.#call({ type: 'turn', key: this.#key }, parseReply.done, (outcome) => {
-      if (outcome.ok) done(null);
-      // kvraft 0.1 servers have no wait queue, so fall back to a watch, which wakes all waiters.
-      else if (outcome.error.code === 'UNSUPPORTED_VERSION')
-        this.#watch(Math.max(version + 1, this.#next), done);
-      else done(outcome.error);
-    });
-  }
-
-  /** Watches for the key's deletion, starting at version `from`. Version 0 means now, and returns immediately. */
-  #watch(from: number, done: WaitDone): void {
-    const key = this.#key;
-    this.#call<RpcWatchPage>({ type: 'watch', prefix: key, from }, parseReply.watch, (outcome) => {
-      if (!outcome.ok) {
-        // The changes have been compacted, so get the current version and then try the lock again.
-        return outcome.error.code === 'COMPACTED' ? this.#watch(0, done) : done(outcome.error);
-      }
-      const { events, next } = outcome.value;
-      this.#next = next;
-      const isGone = events.some(
-        (event) => event.type === 'flush' || (event.key === key && event.type !== 'put'),
-      );
-      if (from === 0 || isGone) done(null);
-      else this.#watch(next, done);
-    });
-  }
-
-  #call<T>(
-    request: RpcRequest,
-    parse: CallRequest<T>['parse'],
-    done: (outcome: CallOutcome<T>) => void,
-  ): void {
-    const options = { request, parse, deadlineMs: this.#deadlineMs, waits: true, only: null };
-    this.#onCall(this.#core.call<T>(options, done));
-  }
-}

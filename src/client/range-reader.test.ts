@@ -47,7 +47,6 @@ test('a range continues past empty pages', async () => {
 
 test('a range at a past version resumes on another server when its server crashes', async () => {
   const cluster = new FakeCluster(2);
-  cluster.machine.upgrade(2, 0);
   const core = cluster.connected();
   const writer = new Client(cluster.machine, cluster.nowMs + 1);
   const stampMs = cluster.nowMs + 1;

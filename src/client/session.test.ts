@@ -41,7 +41,7 @@ function settle(cluster: FakeCluster, ...calls: Swap[]): Swap['outcome'][] {
   return calls.map(({ outcome }) => outcome);
 }
 
-/** Makes clients acknowledge a reply only with their next write, as they did before release 5. */
+/** Makes clients acknowledge a reply only with their next write, which the protocol allows. */
 function withoutAcknowledgments(context: TestContext): void {
   // oxlint-disable-next-line typescript/unbound-method
   const { send } = Link.prototype;

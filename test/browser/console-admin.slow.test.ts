@@ -60,7 +60,7 @@ describe('administration in the console', { skip: noBrowser }, () => {
     await page.reload();
   };
 
-  test('an old cluster version disables changes, and an old backup is reported', async () => {
+  test('an old backup is reported, and so is a continuous one', async () => {
     await seen(page, 'This cluster has no recorded backup.');
     const texts = { summary: 'the last backup is old', nextStep: 'check the job that runs `kvraft backup`' };
     await pretend({ lastBackupAt: Date.now() - 50.5 * 3_600_000 }, [
@@ -80,16 +80,6 @@ describe('administration in the console', { skip: noBrowser }, () => {
     await seen(page, 'The continuous backup is in /backups.');
     await seen(page, 'kvraft undo --flush --dry-run');
     await seen(page, `Cluster ${fixture.client.clusterId.slice(0, 8)} at 127.0.0.1`);
-    await pretend({ release: 1 });
-    await seen(page, 'Records of backups require cluster version 2');
-    for (const [view, name] of [
-      ['access', 'New user'],
-      ['quotas', 'New quota'],
-    ] as const) {
-      await show(view);
-      await page.getByRole('button', { name, disabled: true }).waitFor();
-      await seen(page, 'kvraft upgrade --finish');
-    }
     await page.unrouteAll();
     await page.reload();
   });

@@ -26,35 +26,35 @@ export interface ServerState {
   readonly rssBytes: number;
   readonly uptimeMs: number;
   readonly walBytesOnDisk: number;
-  readonly clusterId?: string;
+  readonly clusterId: string;
   /** True if the server refuses to disable authentication. */
   readonly keepsAuthentication?: boolean;
-  readonly program?: string;
-  readonly redisDatabases?: number;
-  /** The cluster version. Absent means 1. */
-  readonly release?: number;
+  readonly program: string;
+  readonly redisDatabases: number;
+  /** The cluster version. */
+  readonly release: number;
   /** What the cluster is waiting for before it raises its version, or an empty string. */
-  readonly upgrade?: string;
+  readonly upgrade: string;
   /** When the last backup was taken, in milliseconds since the Unix epoch. */
-  readonly lastBackupAt?: number | null;
+  readonly lastBackupAt: number | null;
   /** How far the continuous backup is behind, or null if there is none. */
-  readonly backupLagMs?: number | null;
+  readonly backupLagMs: number | null;
   /** The time up to which the continuous backup can restore every write, or null if it has no complete snapshot. */
-  readonly backupRestorableAt?: number | null;
+  readonly backupRestorableAt: number | null;
   readonly backupReport?: BackupReport;
   /** The last backup that `kvraft backup --every` has taken and its interval, or null. */
-  readonly backupSchedule?: { readonly takenAtMs: number; readonly everyMs: number } | null;
+  readonly backupSchedule: { readonly takenAtMs: number; readonly everyMs: number } | null;
   readonly refusal: string;
-  readonly places?: readonly { readonly id: number; readonly at: ServerEndpoints | null }[];
-  readonly diskFreeBytes?: number | null;
+  readonly places: readonly { readonly id: number; readonly at: ServerEndpoints | null }[];
+  readonly diskFreeBytes: number | null;
   /** The number of log entries by which the server is behind. */
   readonly lag?: number | null;
   /** The time by which the server is behind, if the leader measures it. */
   readonly lagMs?: number | null;
   /** A description of what the server is waiting for, or an empty string. */
   readonly waiting: string;
-  /** True if the server has lost its data and cannot vote. Older releases omit this field. */
-  readonly isEmptied?: boolean;
+  /** True if the server has lost its data and cannot vote. */
+  readonly isEmptied: boolean;
 }
 
 export interface DownServer {
@@ -72,10 +72,10 @@ export interface ClusterState {
   /** A sentence that says how many more failures the cluster can tolerate. */
   readonly bears: string;
   readonly servers: readonly (ServerState | DownServer)[];
-  /** Servers that were added or moved but have not joined yet. Older releases omit this field. */
-  readonly expected?: readonly ExpectedServer[];
-  /** The most severe first. Empty for a healthy cluster. Older releases omit this field. */
-  readonly problems?: readonly Problem[];
+  /** Servers that were added or moved but have not joined yet. */
+  readonly expected: readonly ExpectedServer[];
+  /** The most severe first. Empty for a healthy cluster. */
+  readonly problems: readonly Problem[];
 }
 
 export interface ExpectedServer {

@@ -53,10 +53,10 @@ export interface AccessPage {
   readonly roles: readonly ShownRole[];
   readonly users: readonly ShownUser[];
   readonly quotas: readonly ShownQuota[];
-  /** The replicated settings by name. A server before release 4 omits them. */
-  readonly settings?: Readonly<Record<string, number>>;
-  /** Where each of `settings` comes from. A server before release 5 omits this. */
-  readonly settingSources?: Readonly<Record<string, SettingSource>>;
+  /** The replicated settings by name. */
+  readonly settings: Readonly<Record<string, number>>;
+  /** Where each of `settings` comes from. */
+  readonly settingSources: Readonly<Record<string, SettingSource>>;
   /** The memory that the smallest member has for one Redis request. Absent until a member has reported it. */
   readonly requestMemoryBytes?: number;
   /** The addresses of anonymous clients since this server started, with their connection counts. */

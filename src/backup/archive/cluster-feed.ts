@@ -1,6 +1,5 @@
 import { hostname } from 'node:os';
 import type { BackupNote } from '../../api/backup-notes.ts';
-import { feature } from '../../api/rpc/rpc-handshake.ts';
 import { parseReply, type RpcLogPage, type RpcSnapshot } from '../../api/rpc/rpc-replies.ts';
 import { isLoopback } from '../../base/loopback.ts';
 import { ownAddressTowards } from '../../base/own-host.ts';
@@ -32,15 +31,6 @@ export interface Feed extends AsyncDisposable {
   ownHost(): Promise<string | null>;
 }
 
-export function requireContinuousBackups(client: Client): void {
-  const { link } = KvClient.partsOf(client).core;
-  if (link !== null && (link.welcome.features & feature.continuousBackups) === 0)
-    throw new KvraftError(
-      'UNSUPPORTED_VERSION',
-      'this server is too old for continuous backups: upgrade it to kvraft 0.4.0 or later',
-    );
-}
-
 export class ClusterFeed implements Feed {
   readonly clusterId: string;
   readonly #context: Parameters<typeof atSomeServer>[2];
@@ -54,7 +44,6 @@ export class ClusterFeed implements Feed {
     const { client, signal } = this.#context;
     if (this.clusterId === '')
       throw new KvraftError('NOT_LEADER', 'the cluster has not elected its first leader');
-    requireContinuousBackups(client);
     const readAt = (server: Client): Promise<RpcLogPage> =>
       ask(server, signal, { type: 'backup-log', after }, parseReply.logPage, REQUEST_MS_MAX);
     try {

@@ -86,7 +86,7 @@ export function registerSettings(program: Command, session: ClientSession): void
             ? unitWarning(before, value)
             : null;
         if (warning !== null) reportNotice(command, warning);
-        // Scripts for earlier releases pass such numbers, and cannot answer.
+        // A script cannot answer a prompt.
         if (warning !== null && !flags.dryRun && process.stdin.isTTY && process.stderr.isTTY)
           await confirm('discard', 'change');
         await settings.set(name, value, options);

@@ -96,21 +96,7 @@ export function registerMember(program: Command): void {
 
 export function registerLeader(program: Command): void {
   const leader = program.command('leader').summary('transfer leadership').description('manage the leader');
-  addTransfer(leader.command('transfer'));
-}
-
-/** `kvraft remove`, an alias of `kvraft member remove` that earlier releases had. */
-export function registerRemove(program: Command): void {
-  addRemove(program.command('remove', { hidden: true }));
-}
-
-/** `kvraft transfer`, an alias of `kvraft leader transfer` that earlier releases had. */
-export function registerTransfer(program: Command): void {
-  addTransfer(program.command('transfer', { hidden: true }));
-}
-
-function addTransfer(command: Command): void {
-  addChangeOptions(addClusterOptions(command))
+  addChangeOptions(addClusterOptions(leader.command('transfer')))
     .description('transfer leadership to a server; clients wait a few milliseconds at most')
     .argument('<id>', 'ID of a voter', parseServerId)
     .action((server: number, options: ServerOptions & ChangeOptions) =>

@@ -1,18 +1,13 @@
 import type { Command } from 'commander';
-import { invalid } from '../../common/errors.ts';
+import { invalid, messageOf } from '../../common/errors.ts';
+import { namesOutdatedServer } from '../../common/outdated-servers.ts';
 import { programVersion } from '../../common/program-version.ts';
 import type { ServerOptions } from '../connection/servers.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { addClusterOptions } from '../program/options.ts';
 import { absenceExitCode } from '../../operations/admin/status-rows.ts';
-import {
-  closingPorts,
-  finishUpgrade,
-  programOf,
-  releaseLine,
-  upgradeBlockers,
-} from '../../operations/admin/upgrade.ts';
+import { closingPorts, finishUpgrade, releaseLine, upgradeBlockers } from '../../operations/admin/upgrade.ts';
 import { adminClientOf } from '../connection/admin.ts';
 import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
 import type { Reporter } from '../../common/reporter.ts';
@@ -42,27 +37,42 @@ export function registerUpgrade(program: Command): void {
     .option('--finish', 'enable the new features; afterwards, servers cannot be downgraded')
     .action(async (options: UpgradeOptions) => {
       if (options.check && options.finish) throw invalid('--check and --finish cannot be used together');
-      const admin = await adminClientOf(options);
-      await runChange(options, (change) =>
-        options.finish ? finishUpgrade(admin, change) : check(admin, change.reporter),
+      await runChange(options, async (change) =>
+        options.finish
+          ? finishUpgrade(await adminClientOf(options), change)
+          : check(options, change.reporter),
       );
     });
 }
 
-async function check(admin: AdminClient, reporter: Reporter): Promise<object> {
+async function check(options: ServerOptions, reporter: Reporter): Promise<object> {
+  try {
+    return await checkCluster(await adminClientOf(options), reporter);
+  } catch (error) {
+    // Servers that are too old do not even report their members.
+    const blocker = messageOf(error);
+    if (!namesOutdatedServer(blocker)) throw error;
+    reporter.info(`blocked: ${blocker}`);
+    process.exitCode = exitCodes.failed;
+    return { servers: [], blockers: [blocker] };
+  }
+}
+
+async function checkCluster(admin: AdminClient, reporter: Reporter): Promise<object> {
   const { rows, monitors } = await admin.status();
-  const servers = rows.flatMap((row) => (row.up ? { id: row.id, program: programOf(row) } : []));
+  const servers = rows.flatMap((row) => (row.up ? { id: row.id, program: row.program } : []));
   for (const { id, program } of servers) reporter.info(`server ${id} runs kvraft ${program}`);
   for (const line of releaseLine(rows)) reporter.info(line);
   const closing = closingPorts(rows, {
     hosts: [...admin.members.servers, ...admin.members.monitors].map(({ hostname }) => hostname),
-    ...admin.peerSecurity,
-    // Earlier versions reject the setting in a file, so only the variable can state the operator's choice.
+    secret: admin.secret,
+    // Version 0.6.0 rejects the setting in a file, so only the variable can state the operator's choice.
     protectedMode: protectedModeOfEnvironment(process.env),
   });
   const blockers = [...upgradeBlockers(rows, monitors), ...closing];
   for (const blocker of blockers) reporter.info(`blocked: ${blocker}`);
-  if (blockers.length > 0) process.exitCode = servers.length > 0 ? exitCodes.failed : absenceExitCode(rows);
+  const isReached = servers.length > 0 || blockers.some(namesOutdatedServer);
+  if (blockers.length > 0) process.exitCode = isReached ? exitCodes.failed : absenceExitCode(rows);
   else if (rows.every((row) => row.up && row.program === programVersion))
     reporter.info(`all servers run kvraft ${programVersion}`);
   else reporter.info(`ready: upgrade the servers to kvraft ${programVersion} one at a time`);

@@ -22,7 +22,6 @@ import {
 } from './options.ts';
 import { findOwnBackup } from './own-backup.ts';
 import { keepBackingUp } from '../../backup/schedule.ts';
-import { requireContinuousBackups } from '../../backup/archive/cluster-feed.ts';
 import { sendNote } from '../../backup/cluster-notes.ts';
 import { LocationWriter, type Encryption } from '../../backup/location-writer.ts';
 import { readInventory } from '../../backup/inventory.ts';
@@ -270,7 +269,6 @@ async function takeOnce(file: string, run: Run): Promise<void> {
 /** Runs the backups, their verification, or both, until the command is interrupted. */
 async function serve(directory: string, run: Run): Promise<void> {
   const { client, command, options } = run;
-  if (options.continuous) requireContinuousBackups(client);
   const reconnect = await reconnecting(client, connectorOf(command), run.signal);
   const ended = new AbortController();
   const verifying = verifyRegularly(directory, reconnect, {

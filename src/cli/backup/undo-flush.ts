@@ -107,7 +107,7 @@ async function findFlush(client: Client, { db, json }: FlushOptions, signal: Abo
   if (latest === undefined)
     throw new KvraftError(
       'NOT_FOUND',
-      `no flush${db === undefined ? '' : ` of database ${db}`} is known: from cluster version 6, administrators see the latest ones; otherwise, find the version before it with kvraft history or kvraft backup deletions, and add --to with --db`,
+      `no flush${db === undefined ? '' : ` of database ${db}`} is known: administrators see the latest ones; otherwise, find the version before it with kvraft history or kvraft backup deletions, and add --to with --db`,
     );
   const reporter = reporterFor(new KeyNaming(), { json });
   reporter.notice(`found ${flushText(latest)}`);

@@ -25,7 +25,6 @@ import {
   type StatusRow,
 } from '../../operations/admin/status-rows.ts';
 import { tableOf } from '../terminal/table.ts';
-import { programOf } from '../../operations/admin/upgrade.ts';
 import { waitUntilSettled } from '../../operations/admin/settled.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { adminClientOf } from '../connection/admin.ts';
@@ -188,7 +187,7 @@ function formatStatus(rows: readonly StatusRow[], hosts: Hosts): string {
             row.lastApplied,
             row.keys,
             row.pid,
-            programOf(row),
+            row.program,
             hostOf(row, hosts),
             listens(row),
           ]
@@ -212,7 +211,7 @@ function formatStatus(rows: readonly StatusRow[], hosts: Hosts): string {
 
 function formatRelease(rows: readonly StatusRow[]): string[] {
   const leader = leaderOf(rows);
-  return leader?.up === true ? [`the cluster version is ${leader.release ?? 1}`] : [];
+  return leader?.up === true ? [`the cluster version is ${leader.release}`] : [];
 }
 
 function formatBackup(observation: Observation): string[] {

@@ -29,8 +29,6 @@ export const loadCommands: LoadCommands = commandsOf({
     upgrade: async (program) => (await import('../admin/upgrade-command.ts')).registerUpgrade(program),
     member: async (program) => (await import('../admin/member-command.ts')).registerMember(program),
     leader: async (program) => (await import('../admin/member-command.ts')).registerLeader(program),
-    remove: async (program) => (await import('../admin/member-command.ts')).registerRemove(program),
-    transfer: async (program) => (await import('../admin/member-command.ts')).registerTransfer(program),
     monitor: async (program) => (await import('../serve/monitor-command.ts')).registerMonitor(program),
   },
   'Access control:': {

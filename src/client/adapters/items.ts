@@ -65,16 +65,12 @@ export class Items {
 
   /** Like `write` for each change, and as atomic as `writeMany` in `many.ts`. */
   async writeMany(changes: readonly ItemChange[]): Promise<boolean[]> {
-    const keyed = changes.map((change) => ({ change, keys: keysOf(this.#client, change.name) }));
-    // Delete the copy under another key only if there is one, because servers of 0.1.0 refuse to delete a long key.
-    const others = keyed.flatMap(({ keys }) => keys.slice(1));
-    const copies = others.length === 0 ? [] : await readMany(this.#client, others);
-    let copy = 0;
-    const writes = keyed.map(({ change, keys: [key, other] }): Write[] =>
-      other !== undefined && copies[copy++]
-        ? [{ op: 'delete', key: other }, writeOf(key, change)]
-        : [writeOf(key, change)],
-    );
+    const writes = changes.map((change): Write[] => {
+      const [key, other] = keysOf(this.#client, change.name);
+      return other === undefined
+        ? [writeOf(key, change)]
+        : [{ op: 'delete', key: other }, writeOf(key, change)];
+    });
     const versions = await writeMany(this.#client, writes.flat());
     let at = 0;
     return writes.map(({ length }) => versions.slice(at, (at += length)).some((version) => version !== null));
@@ -120,7 +116,7 @@ export class Items {
       });
       return change?.previous ? split(change.previous.value).name : null;
     } catch (error) {
-      // The history has been compacted, or the servers are too old to have one.
+      // The history has been compacted, or is turned off.
       if (error instanceof KvraftError && error.code !== 'CLOSED') return null;
       throw error;
     }

@@ -1,9 +1,10 @@
 /**
  * Administers a cluster through two transports. The client ports (`client-ports.ts`) serve a user. The peer ports (`peer-port.ts`)
- * serve a command that has a server's configuration, has the cluster secret instead of a permission, or meets servers before 0.5.0.
+ * serve a command that has a server's configuration, or has the cluster secret instead of a permission.
  */
 import type { ServerAddress } from '../../client/address.ts';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
+import { namesOutdatedServer } from '../../common/outdated-servers.ts';
 import { namesTlsFault } from '../../common/tls/tls-faults.ts';
 import { outgoingTls } from '../../common/tls/tls-mode.ts';
 import { addressText, isRefusedByMachine, type ClusterKeys } from '../../replication/net/tcp-sockets.ts';
@@ -15,7 +16,7 @@ import { absenceOf, assignsVotes, type MonitorStatus } from '../../server/status
 import type { Described } from './admin-link.ts';
 import type { ClientPorts } from './client-ports.ts';
 import { Patience } from './patience.ts';
-import { monitorPort, serverPort, statusesAt, type PeerPort } from './peer-port.ts';
+import { monitorPort, serverPort, statusesAt, supportedRow, type PeerPort } from './peer-port.ts';
 import type { ClusterRequestName, KeyFiles } from './peer-requests.ts';
 import { attemptAt, completesTls, connectionError, explainRefusal, refusalIn } from './refusals.ts';
 import { replicatedServers, type MonitorRow, type StatusRow } from './status-rows.ts';
@@ -112,9 +113,9 @@ export class AdminClient {
     return this.#discovery?.ports ?? null;
   }
 
-  /** What this client has for the peer ports. With a server's configuration, the servers have the same. */
-  get peerSecurity(): { readonly secret: KeyFiles['secret']; readonly usesTls: boolean } {
-    return { secret: this.#files.secret, usesTls: this.#keys.tls !== null };
+  /** The secret that this client has for the peer ports. With a server's configuration, the servers have the same. */
+  get secret(): KeyFiles['secret'] {
+    return this.#files.secret;
   }
 
   /** The status of all servers and monitors at the time of the first call. */
@@ -139,7 +140,6 @@ export class AdminClient {
     };
     if (this.clientPorts === null) return atPeerPorts();
     return this.clientPorts.ask(name, request).catch((error: unknown) => {
-      if (hasCode(error, 'UNSUPPORTED_VERSION')) return atPeerPorts();
       if (hasCode(error, 'PERMISSION_DENIED'))
         return atPeerPorts().catch(() => Promise.reject(error as Error));
       throw error;
@@ -238,7 +238,7 @@ const markRefusals = <Status extends { readonly id: number }>(
   Promise.all(
     rows.map(async (row) => {
       const peer = peers.find(({ id }) => id === row.id);
-      if (row.up || row.reason === undefined || peer === undefined) return row;
+      if (row.up || row.refused || row.reason === undefined || peer === undefined) return row;
       const reason = await refusalAt(peer, row.reason);
       return reason === null ? row : { ...row, refused: true as const, reason };
     }),
@@ -246,7 +246,7 @@ const markRefusals = <Status extends { readonly id: number }>(
 
 /**
  * Returns a server's status from its earlier response or from its client port. Falls back to the peer port, which gives the reason
- * for a failure and also works with old servers.
+ * for a failure.
  */
 async function statusAsUser(
   peer: PeerPort,
@@ -260,6 +260,7 @@ async function statusAsUser(
     (address && (await describe(address, ports, patience).catch(messageOf)));
   if (typeof response === 'object' && response.status.id === id) return { ...response.status, up: true };
   const failure = typeof response === 'string' ? response : '';
+  if (namesOutdatedServer(failure)) return { id, up: false, refused: true, reason: failure };
   if (address !== undefined && patience.isSilent(address)) return { id, up: false, reason: failure };
   if (outgoingTls(ports.tls)?.expiresAtMs === null)
     return absenceWithoutCertificate(peer, address, failure, patience);
@@ -304,13 +305,9 @@ async function absenceWithoutCertificate(
 async function withRelayed({ rows, monitors }: Statuses, ports: ClientPorts): Promise<Statuses> {
   const relayed = await ports.ask('cluster-members', {}).catch(() => null);
   const refusesClients = (row: StatusRow): boolean =>
-    row.up &&
-    (row.waiting !== '' ||
-      row.refusal !== '' ||
-      (row.closed ?? '') !== '' ||
-      row.integrity?.isQuarantined === true);
+    row.up && (row.waiting !== '' || row.refusal !== '' || row.closed !== '' || row.integrity.isQuarantined);
   const better = <Row extends StatusRow | MonitorRow>(row: Row, others: readonly Row[] = []): Row =>
-    row.up ? row : (others.find(({ id }) => id === row.id) ?? row);
+    row.up ? row : (supportedRow(row.id, others.find(({ id }) => id === row.id) ?? row) as Row);
   return {
     rows: rows.map((row) => better(row, relayed?.servers.filter(refusesClients))),
     monitors: monitors.map((row) => better(row, relayed?.monitors)),

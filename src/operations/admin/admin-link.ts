@@ -1,6 +1,7 @@
 import type { RpcServerAddress, RpcWelcome } from '../../api/rpc/rpc-handshake.ts';
 import { parseReply } from '../../api/rpc/rpc-replies.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { isOutdated, OUTDATED_SERVER } from '../../common/outdated-servers.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import { outgoingTls } from '../../common/tls/tls-mode.ts';
@@ -81,13 +82,9 @@ export class AdminLink {
   async describe(timeoutMs: number): Promise<Described> {
     using _ = this.#closeAfter(timeoutMs, `${this.#name} did not respond in time`);
     const { servers: clientAddresses } = await this.#opened();
-    const description = await this.#send<ServerDescription>({ type: 'describe' }).catch((error: unknown) => {
-      // Version 0.1.0 does not know the request.
-      if (error instanceof KvraftError && !['UNSUPPORTED_VERSION', 'PROTOCOL'].includes(error.code))
-        throw error;
-      const message = `${this.#name} runs a version of kvraft that reports its status only on its LogPort: pass the configuration file with --config`;
-      throw new KvraftError('UNSUPPORTED_VERSION', message);
-    });
+    const description = await this.#send<ServerDescription>({ type: 'describe' });
+    if (isOutdated(description.status))
+      throw new KvraftError('UNSUPPORTED_VERSION', `${this.#name} ${OUTDATED_SERVER}`);
     return { ...description, clientAddresses };
   }
 

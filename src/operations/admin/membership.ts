@@ -31,8 +31,7 @@ export async function changeMembers(
   if (admin.members.engine === 'primary-backup')
     throw invalid(`the primary-backup engine has no voters: ${alternatives[kind]}`);
   const rows = await admin.respondingServers();
-  // Release 1 can only remove a server.
-  const places = kind === 'remove' ? memberAddresses(rows) : reportedAddresses(rows);
+  const places = reportedAddresses(rows);
   const change = changeOf(places);
   if ('place' in change) checkPorts(change.server, change.place, places);
   if (isDryRun) checkMember(change, places, rows.flatMap((row) => (row.up ? [row.voters] : []))[0] ?? []);
@@ -54,8 +53,7 @@ export function checkMember(
   const known = places.find(({ id }) => id === server);
   const isElsewhere = 'place' in change && known?.at != null && !isSameEndpoints(known.at, change.place);
   if (kind === 'add' && isElsewhere) throw invalid(`server ${server} is already a member`);
-  if (kind !== 'add' && known === undefined && places.length > 0)
-    throw invalid(`the cluster has no server ${server}`);
+  if (kind !== 'add' && known === undefined) throw invalid(`the cluster has no server ${server}`);
   if (kind === 'transfer' && !voters.includes(server)) throw invalid(`server ${server} is not a voter`);
   if ((kind === 'remove' || isElsewhere) && voters.join() === `${server}`)
     throw invalid(`server ${server} is the only voter`);
@@ -71,10 +69,6 @@ export const changeText = (change: MemberChange): string =>
 export function reportedAddresses(rows: readonly StatusRow[]): readonly KnownAddress[] {
   const places = memberAddresses(rows);
   if (places.length > 0) return places;
-  if (rows.some((row) => row.up && row.program === undefined)) {
-    const message = 'the servers run kvraft 0.1.0, which is too old for this command: upgrade them first';
-    throw new KvraftError('UNSUPPORTED_VERSION', message);
-  }
   const refusing = rows.find(({ refused }) => refused);
   throw refusing?.up === false
     ? new KvraftError('INVALID_CONFIG', absenceOf('server', refusing))

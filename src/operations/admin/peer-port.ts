@@ -10,7 +10,7 @@ import type { MonitorStatus } from '../../server/status/member-status.ts';
 import type { ServerStatus, StatusRow } from '../../server/status/status.ts';
 import type { Patience } from './patience.ts';
 
-export { askLeader, askPeerWith } from '../../server/peers/admin-client.ts';
+export { askLeader, askPeerWith, supportedRow } from '../../server/peers/admin-client.ts';
 
 export class PeerPort<Status = ServerStatus> {
   readonly id: number;
@@ -21,7 +21,7 @@ export class PeerPort<Status = ServerStatus> {
     this.address = address;
   }
 
-  /** The response is null while the member starts, and lacks its fields if the member is too old for the request. */
+  /** The response is null while the member starts, and lacks its fields if the member does not support the request. */
   ask<Name extends PeerRequestName>(name: Name, request: RequestOf<Name>, timeoutMs?: number) {
     return askAt(this.address, timeoutMs)({ ask: name, ...request }) as Promise<Partial<
       ResponseOf<Name>
@@ -37,7 +37,7 @@ export class PeerPort<Status = ServerStatus> {
     );
   }
 
-  /** Null if the server does not respond, or runs a version before 0.4.0. */
+  /** Null if the server does not respond. */
   async survivor(): Promise<Survivor | null> {
     return (await survivorsOf([this.address]))[0] ?? null;
   }

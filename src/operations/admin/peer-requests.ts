@@ -53,10 +53,7 @@ export const peerRequests: {
       throw new KvraftError('UNREACHABLE', 'the server is still starting', { retryable: true });
     if ('survey' in response) return response.survey;
     if ('code' in response) throw new KvraftError(response.code, response.refusal ?? '');
-    throw new KvraftError(
-      'UNSUPPORTED_VERSION',
-      'the servers are too old to be adopted: upgrade them first (docs/upgrading.md)',
-    );
+    throw new KvraftError('PROTOCOL', `server ${id} did not understand the request`);
   },
 
   async 'cluster-change'({ rows, servers, files, onLine }, { change, isTrial }) {
@@ -81,7 +78,7 @@ export const peerRequests: {
   'cluster-finish-upgrade': ({ servers, monitors }, { ofMonitors }) =>
     askToFinish((ofMonitors ? monitors : servers).map(({ address }) => address)),
 
-  async 'cluster-slow'({ rows, servers }) {
+  async 'cluster-slow'({ servers }) {
     const ask = async (server: number) => servers.find(({ id }) => id === server)?.ask('slow', SLOW_QUESTION);
     const { responses, silent } = await askAll<SlowAnswer>(
       servers.map(({ id }) => id),
@@ -90,12 +87,7 @@ export const peerRequests: {
     );
     if (responses.length > 0)
       return { requests: joinRequests(responses).map(withShownKey).map(withEscapedKey), silent };
-    throw rows.some((row) => row.up && row.program === undefined)
-      ? new KvraftError(
-          'UNSUPPORTED_VERSION',
-          'the servers are too old to record slow requests: upgrade them',
-        )
-      : new KvraftError('UNREACHABLE', 'no server responded');
+    throw new KvraftError('UNREACHABLE', 'no server responded');
   },
 };
 

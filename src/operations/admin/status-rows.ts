@@ -7,10 +7,10 @@ export type StatusRow<Status = ServerStatus> = MemberRow<Status>;
 export type MonitorRow = StatusRow<MonitorStatus>;
 
 /**
- * Returns the member addresses reported by the server with the highest commit index, or none if no server reports them.
+ * Returns the member addresses reported by the server with the highest commit index, or none if no server responds.
  */
 export function memberAddresses(rows: readonly StatusRow[]): readonly KnownAddress[] {
-  const reporting = rows.flatMap((row) => (row.up && row.places !== undefined ? [row] : []));
+  const reporting = rows.filter((row) => row.up);
   return reporting.toSorted((a, b) => b.commitIndex - a.commitIndex)[0]?.places ?? [];
 }
 
@@ -19,7 +19,7 @@ export function memberAddresses(rows: readonly StatusRow[]): readonly KnownAddre
  * which case the command's own configuration applies.
  */
 export const replicatedServers = (rows: readonly StatusRow[]): Members['servers'] =>
-  rows.some((row) => row.up && row.arePlacesReplicated === true)
+  rows.some((row) => row.up && row.arePlacesReplicated)
     ? memberAddresses(rows).flatMap(({ id, at }) =>
         at === null ? [] : [{ id, hostname: at.host, logPort: at.logPort }],
       )

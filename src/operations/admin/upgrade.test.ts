@@ -2,6 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RELEASE, versionFor } from '../../common/releases.ts';
 import { programVersion } from '../../common/program-version.ts';
+import { statusRow } from '../../server/peers/admin-client.ts';
+import type { Observation } from '../../server/status/status.ts';
+import { cluster, primaryBackup } from '#test/support/server/problems/observations.js';
 import type { StatusRow } from './status-rows.ts';
 import { closingPorts, outdatedLeader, upgradeBlockers, type UpgradeContext } from './upgrade.ts';
 
@@ -15,17 +18,37 @@ test('an upgrade is not finished while the leader runs an older version than ano
   assert.equal(outdatedLeader(RELEASE, running(programVersion, programVersion)), '');
 });
 
-test('lag blocks an upgrade by its duration, or by its entries if the leader measures no times', () => {
-  const blockers = (health?: object): string => {
+test('lag blocks an upgrade by its duration', () => {
+  const blockers = (health: object): string => {
     const common = { up: true, leaderId: 0, commitIndex: 50_000, waiting: '', refusal: '', health };
     const rows = [50_000, 49_999, 0].map((lastApplied, id) => ({ id, lastApplied, ...common }) as StatusRow);
     return upgradeBlockers(rows, []).join();
   };
   assert.match(
-    blockers({ followers: [{ id: 1, lagMs: 9_000, condition: 'lagging' }] }),
+    blockers({ applyLagMs: 0, followers: [{ id: 1, lagMs: 9_000, condition: 'lagging' }] }),
     /^server 1 is 9.0 s behind[^,]*$/,
   );
-  assert.match(blockers(), /^server 2 is 50000 log entries behind/);
+});
+
+test('a server before 0.6.0 blocks an upgrade, with the remedy', async () => {
+  for (const old of [{ program: '0.5.0' }, {}]) {
+    const row = await statusRow(1, async () => ({ id: 1, ...old }));
+    const [blocker = '', ...others] = upgradeBlockers([row], []);
+    assert.match(
+      blocker,
+      /^server 1 runs .* upgrade to 0\.6\.0 first, or stop all servers and start them with this version$/,
+    );
+    assert.deepEqual(others, []);
+  }
+  for (const program of ['0.6.0', '0.10.0']) assert.ok((await statusRow(1, async () => ({ program }))).up);
+});
+
+test("a leader's cluster version below 6 blocks an upgrade, but that of an empty server does not", () => {
+  const blockers = ({ servers, monitors }: Observation): string => upgradeBlockers(servers, monitors).join();
+  const remedy = /^the cluster version is 5: run kvraft upgrade --finish with kvraft 0\.6\.0 first/;
+  assert.match(blockers(cluster({ release: 5 }, { release: 5 })), remedy);
+  assert.match(blockers(primaryBackup([{}], { role: 'leader', release: 5 })), remedy);
+  assert.equal(blockers(cluster({ release: 6 }, { release: 1 })), '');
 });
 
 const openPorts = [
@@ -40,7 +63,7 @@ const closing = (
   row: object = { openPorts },
 ): string[] =>
   closingPorts([{ id: 2, up: true, program, ...row } as StatusRow], {
-    ...{ hosts: ['a', 'b'], secret: null, usesTls: false, protectedMode: undefined },
+    ...{ hosts: ['a', 'b'], secret: null, protectedMode: undefined },
     ...context,
   });
 
@@ -49,9 +72,7 @@ test('the check names the ports that protected mode is going to close', () => {
   const [clients = '', peers = ''] = closing('0.6.0', { hosts });
   assert.match(clients, /server 2 will refuse .* 8000.* 6379 .*enable authentication.*PROTECTED_MODE=false/);
   assert.match(peers, /port 9000 .*require a cluster secret/);
-  assert.match(closing('0.5.0').join(), /too old to report/);
-  for (const none of [closing('0.6.0', {}, {}), closing('0.5.0', { hosts }), closing('0.10.0')])
-    assert.deepEqual(none, []);
+  for (const none of [closing('0.6.0', {}, {}), closing('0.10.0')]) assert.deepEqual(none, []);
   assert.deepEqual(closing('0.6.0', { protectedMode: false }), []);
 });
 
@@ -61,8 +82,6 @@ test('choosing protected mode does not unblock members that would refuse each ot
   assert.match(peers, /port 9000 /);
   assert.doesNotMatch(peers, /or to true/);
   assert.deepEqual(others, []);
-  assert.match(closing('0.5.0', { protectedMode }).join(), /too old to report/);
-  assert.deepEqual(closing('0.5.0', { protectedMode, secret: { isRequired: true } }), []);
   for (const hosts of [['a'], ['localhost', 'localhost']])
     assert.deepEqual(closing('0.6.0', { protectedMode, hosts }), []);
 });

@@ -1,4 +1,5 @@
-import { RELEASE, versionFor } from '../../common/releases.ts';
+import { OLDEST_RELEASE, RELEASE, versionFor } from '../../common/releases.ts';
+import { isBeforeRelease } from '../../common/outdated-servers.ts';
 import { programVersion } from '../../common/program-version.ts';
 import { absenceOf, unlistedLeader, unreachableLeader } from '../../server/status/member-status.ts';
 import { describeLag } from '../../server/status/lag.ts';
@@ -27,10 +28,17 @@ export function upgradeBlockers(servers: readonly StatusRow[], monitors: readonl
     !servers.some(({ refused }) => refused)
   )
     blockers.push('there is no leader');
+  // Only a leader is sure to know the cluster version: an empty server reports a lower one.
+  const leaders = [leader, monitors.find((row) => row.up && row.role === 'leader')];
+  const release = Math.min(...leaders.map((row) => (row?.up === true ? row.release : Infinity)));
+  if (release < OLDEST_RELEASE)
+    blockers.push(
+      `the cluster version is ${release}: run kvraft upgrade --finish with kvraft ${versionFor(OLDEST_RELEASE)} first, because a server that restarts with this version serves nothing until the cluster version is ${OLDEST_RELEASE}`,
+    );
   for (const row of servers) {
     if (!row.up) continue;
     const name = `server ${row.id}`;
-    if ((row.release ?? 1) > RELEASE) {
+    if (row.release > RELEASE) {
       blockers.push(
         `${name} is at cluster version ${row.release}, but this kvraft supports only up to ${RELEASE}: use a newer kvraft`,
       );
@@ -52,18 +60,14 @@ const CLOSING: Readonly<Record<OpenPort['kind'], readonly [who: string, remedy: 
   'redis.conf': ['clients without a password, unless it has protected-mode no', 'set requirepass'],
 };
 
-/** The first release with protected mode on all ports, and the first that reports its open ports. */
-const [PROTECTED_RELEASE, OPEN_PORTS_RELEASE] = [7, 6];
-
-const isBefore = (release: number, row: { readonly program?: string }): boolean =>
-  programOf(row).localeCompare(versionFor(release), 'en', { numeric: true }) < 0;
+/** The first release with protected mode on all ports. */
+const PROTECTED_RELEASE = 7;
 
 /** What the command knows about the cluster, besides the status of its servers. */
 export interface UpgradeContext {
   /** The host names of all servers and monitors. */
   readonly hosts: readonly string[];
   readonly secret: Pick<SecretConfig, 'isRequired'> | null;
-  readonly usesTls: boolean;
   /** The operator's choice, if there is one. */
   readonly protectedMode: boolean | undefined;
 }
@@ -71,11 +75,10 @@ export interface UpgradeContext {
 /** Returns one message for each kind of port at which an older server admits other machines, but would refuse them after its upgrade. */
 export function closingPorts(
   servers: readonly StatusRow[],
-  { hosts, secret, usesTls, protectedMode }: UpgradeContext,
+  { hosts, secret, protectedMode }: UpgradeContext,
 ): string[] {
   if (protectedMode === false) return [];
-  const isLocal = hosts.every(isLoopback);
-  const needsPeers = !isLocal && hosts.length > 1;
+  const needsPeers = !hosts.every(isLoopback) && hosts.length > 1;
   const closes = ({ kind }: Pick<OpenPort, 'kind'>): boolean => {
     if (kind !== 'peers') return protectedMode === undefined;
     // An operator can accept that clients are refused, but members that refuse each other lose the quorum.
@@ -85,13 +88,8 @@ export function closingPorts(
     'or give each server KVRAFT_PROTECTED_MODE=false. Set that variable for this command too' +
     (kind === 'peers' && needsPeers ? '' : ', or to true if no other machine needs access') +
     ' (docs/upgrading.md#other-machines-need-credentials)';
-  const mayLackSecret = needsPeers && secret === null && !usesTls;
   return servers.flatMap((row) => {
-    if (!row.up || !isBefore(PROTECTED_RELEASE, row)) return [];
-    if (isBefore(OPEN_PORTS_RELEASE, row))
-      return mayLackSecret || (!isLocal && protectedMode === undefined)
-        ? `server ${row.id} is too old to report whether it serves other machines without credentials, which the upgrade ends: check that it has users and a cluster secret, ${keep(mayLackSecret ? 'peers' : 'clients')}`
-        : [];
+    if (!row.up || !isBeforeRelease(row.program, PROTECTED_RELEASE)) return [];
     const closing = (row.openPorts ?? []).filter(closes);
     return [...Map.groupBy(closing, ({ kind }) => kind)].map(([kind, ports]) => {
       const [who, remedy] = CLOSING[kind];
@@ -107,9 +105,6 @@ export function closingPorts(
 const downMembers = (what: string, rows: readonly (StatusRow | MonitorRow)[]): string[] =>
   rows.flatMap((row) => (row.up ? [] : [absenceOf(what, row)]));
 
-/** Returns the kvraft version that a server runs. Servers of release 1 do not report it. */
-export const programOf = ({ program }: { readonly program?: string }): string => program ?? versionFor(1);
-
 /**
  * A leader of an older version reports an upgrade as finished at its own newest release. Returns what the upgrade still waits
  * for if another member already runs this version, and an empty string otherwise.
@@ -123,7 +118,7 @@ export function outdatedLeader(release: number, rows: readonly (StatusRow | Moni
 export function releaseLine(servers: readonly StatusRow[]): string[] {
   const leader = leaderOf(servers);
   if (leader?.up !== true) return [];
-  const { release = 1, upgrade = '', migrating = false } = leader;
+  const { release, upgrade, migrating } = leader;
   const waits = upgrade === '' ? '' : `; the next upgrade is waiting for ${upgrade}`;
   const rest = migrating ? '; records are still being migrated to its format' : waits;
   return [`the cluster version is ${release}${rest}`];
@@ -132,14 +127,9 @@ export function releaseLine(servers: readonly StatusRow[]): string[] {
 /** Raises the cluster version. The monitors of the primary-backup engine form a separate cluster, which comes first. */
 export async function finishUpgrade(admin: AdminClient, change: Change): Promise<void> {
   const { rows, monitors } = await admin.status();
-  const leader = leaderOf(rows);
-  if (leader?.up === true && leader.program === undefined) {
-    const message = `the leader runs kvraft ${programOf(leader)}, which is too old to finish an upgrade: first upgrade all servers to ${versionFor(RELEASE)}`;
-    throw new KvraftError('UNSUPPORTED_VERSION', message);
-  }
   if (change.isDryRun) {
     const older = rows.flatMap((row) =>
-      row.up && row.program !== programVersion ? `server ${row.id} runs kvraft ${programOf(row)}` : [],
+      row.up && row.program !== programVersion ? `server ${row.id} runs kvraft ${row.program}` : [],
     );
     for (const obstacle of [...upgradeBlockers(rows, monitors), ...older]) change.reporter.warn(obstacle);
   }

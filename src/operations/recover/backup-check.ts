@@ -17,7 +17,7 @@ export async function checkBackup(
   survivor: Survivor,
   { backup, ignoreBackup }: BackupOptions,
 ): Promise<string[]> {
-  const { clusterId, lastIndex, lastTerm, version = 0, backupLocation: recorded } = survivor;
+  const { clusterId, lastIndex, lastTerm, version, backupLocation: recorded } = survivor;
   if ((backup ?? recorded) === undefined) return [];
   const location = backup ?? recorded ?? '';
   const word = location === '' ? '<location>' : shellWord(location);

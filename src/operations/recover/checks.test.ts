@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { integrity } from '#test/support/server/problems/observations.js';
 import { NO_CONF } from '../../replication/raft/config.ts';
 import { memberId } from '../../replication/raft/types.ts';
 import type { Survivor } from '../../server/recovery/survivor.ts';
@@ -14,6 +15,7 @@ const own: Survivor = {
     commitIndex: 9,
     lastEntryAt: null,
     firstView: null,
+    version: 0,
   },
   conf: { ...NO_CONF, voters: [0, 1, 2, 3, 4] },
 };
@@ -25,6 +27,8 @@ const peer = (id: number, log: Partial<Survivor> = {}, more: Partial<Peer> = {})
     commitIndex: 9,
     lastApplied: 9,
     isServing: false,
+    places: [],
+    ...integrity({}),
     survivor: { ...own, member: id, ...log },
   },
   ...more,

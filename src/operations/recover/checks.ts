@@ -14,7 +14,7 @@ export interface Peer extends Pick<
 > {
   /** Whether it has passed a read barrier. */
   readonly isServing: boolean;
-  /** Null if it runs a version before 0.4.0. */
+  /** Null if it has reported its status, but not its log, as during a restart. */
   readonly survivor: Survivor | null;
 }
 
@@ -50,7 +50,7 @@ export function objectionTo(survey: Survey): string | null {
 }
 
 const isDamaged = ({ integrity }: Peer): boolean =>
-  (integrity?.damage ?? '') !== '' && integrity?.fatalRequest === undefined;
+  integrity.damage !== '' && integrity.fatalRequest === undefined;
 
 /** Whether a server's log can have writes that the survivor lacks. */
 const hasNewerWrites = (peer: Peer, own: Survivor): boolean =>
@@ -106,9 +106,10 @@ function canElect(own: Survivor, peers: readonly Peer[]): boolean {
   const survivors = [own, ...peers.flatMap(({ survivor }) => survivor ?? [])].filter(
     ({ isExcluded }) => isExcluded !== true,
   );
-  const older = peers.flatMap(({ id, survivor }) => (survivor === null ? id : []));
+  // A server whose log is unknown may vote for any candidate.
+  const unknown = peers.flatMap(({ id, survivor }) => (survivor === null ? id : []));
   const hasVote = (voter: MemberId, candidate?: Survivor): boolean =>
-    older.includes(serverOf(voter)) ||
+    unknown.includes(serverOf(voter)) ||
     survivors.some((each) => each.member === voter && compareLogs(each, candidate ?? each) <= 0);
   // A leader stays a candidate until its own removal is committed, because the others can need its log.
   const isCandidate = ({ member, conf, commitIndex, lastIndex }: Survivor): boolean =>
@@ -116,7 +117,7 @@ function canElect(own: Survivor, peers: readonly Peer[]): boolean {
     (commitIndex < lastIndex && survivors.some((each) => isVoter(each.conf, member)));
   const wins = (candidate: Survivor): boolean =>
     isCandidate(candidate) && hasMajority(candidate.conf, (voter) => hasVote(voter, candidate));
-  return hasMajority(own.conf, hasVote) && (older.length > 0 || survivors.some(wins));
+  return hasMajority(own.conf, hasVote) && (unknown.length > 0 || survivors.some(wins));
 }
 
 /** The servers of a primary/backup cluster have no voters. */
@@ -136,7 +137,7 @@ function canStartView(
 
 type LogEnd = Pick<Survivor, 'lastTerm' | 'lastIndex'>;
 
-/** An older version reports only its commit index. */
+/** Of a server that has not described its log, only the commit index is known. */
 const logOf = ({ survivor, commitIndex }: Peer, { lastTerm }: LogEnd): LogEnd =>
   survivor ?? { lastTerm, lastIndex: commitIndex };
 

@@ -95,14 +95,14 @@ async function find({ id, ports }: Member): Promise<{ port: PeerPort<Status>; st
 async function askToRebuild(port: PeerPort<Status>, clusterId: string): Promise<string> {
   const response = await port.ask('rebuild', { clusterId }).catch(() => null);
   if (response === null) return 'it does not respond';
-  return response.refusal ?? 'it runs a version before 0.5.0, so it must be started with --rebuild';
+  return response.refusal ?? 'it does not support the request, so it must be started with --rebuild';
 }
 
 /** Under Raft, a server is a learner until it has caught up, unless it is a read replica or a spare. */
 function hasJoined(status: Status): boolean {
   if (status.leaderId === null || status.clusterId === '') return false;
   if (!('voters' in status)) return true;
-  const own = status.places?.find(({ id }) => id === status.id);
+  const own = status.places.find(({ id }) => id === status.id);
   const needsNoVote = own?.copy === true || own?.voting !== undefined;
   return (
     status.waiting === '' && (status.role !== 'follower' || needsNoVote || status.voters.includes(status.id))

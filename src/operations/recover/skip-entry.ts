@@ -24,14 +24,14 @@ export async function skipFatalRequests(
   const running = withoutSuperseded(await askPeers(recovery, first?.places ?? [])).filter(
     ({ clusterId }) => clusterId !== '',
   );
-  const hasStopped = running.some(({ integrity }) => integrity?.fatalRequest !== undefined);
+  const hasStopped = running.some(({ integrity }) => integrity.fatalRequest !== undefined);
   const recovered = hasStopped
     ? undefined
     : running.find(({ survivor }) => survivor?.skippedIn !== undefined);
   if (recovered !== undefined) {
     reporter.info(`Server ${recovered.id} has already been recovered.`);
     if (!recovery.isDryRun)
-      await rebuildOthers(recovery, recovered.survivor?.skippedIn ?? '', recovered.places ?? []);
+      await rebuildOthers(recovery, recovered.survivor?.skippedIn ?? '', recovered.places);
     return;
   }
   const serving = running.find(({ isServing }) => isServing);
@@ -47,7 +47,7 @@ export async function skipFatalRequests(
 }
 
 function ofStoppedCluster(running: readonly Peer[]): Peer[] {
-  const stopped = running.find(({ integrity }) => integrity?.fatalRequest !== undefined) ?? running[0];
+  const stopped = running.find(({ integrity }) => integrity.fatalRequest !== undefined) ?? running[0];
   return running.filter(({ clusterId }) => clusterId === stopped?.clusterId);
 }
 

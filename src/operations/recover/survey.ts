@@ -1,10 +1,11 @@
 /** Asks the members of a cluster what has survived. */
 import { KvraftError } from '../../common/errors.ts';
+import { namesOutdatedServer } from '../../common/outdated-servers.ts';
 import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import { serverOf } from '../../replication/raft/types.ts';
 import type { ClusterConfig } from '../../server/config/config.ts';
 import type { Survivor } from '../../server/recovery/survivor.ts';
-import type { KnownAddress } from '../../server/status/member-status.ts';
+import { absenceOf, type KnownAddress } from '../../server/status/member-status.ts';
 import type { ServerStatus } from '../../server/status/status.ts';
 import { attemptAt, refusalIn, SERVER_TLS } from '../admin/refusals.ts';
 import { monitorPort, reachesQuorum, serverPort, statusesAt, type PeerPort } from '../admin/peer-port.ts';
@@ -15,11 +16,12 @@ export interface Cluster {
   readonly keys: ClusterKeys;
 }
 
-/** Returns null if the server is down. Throws if it refuses the connection, because it may be part of a quorum. */
+/** Returns null if the server is down. Throws if it refuses the connection or is too old, because it may be part of a quorum. */
 export async function statusAt(peer: PeerPort): Promise<ServerStatus | null> {
   const { id, address } = peer;
   const row = await peer.status();
   if (row.up) return row;
+  if (namesOutdatedServer(row.reason)) throw new KvraftError('UNSUPPORTED_VERSION', absenceOf('server', row));
   const refusal = await refusalIn(row.reason ?? '', attemptAt([address], address.tls, SERVER_TLS));
   if (refusal === null) return null;
   throw new KvraftError('INVALID_CONFIG', `server ${id} is running, but refused the connection: ${refusal}`);

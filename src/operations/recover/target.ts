@@ -55,7 +55,7 @@ export interface Recovery extends Cluster {
 export interface Outcome {
   /** Null if nothing was changed. */
   readonly recovered: Recovered | null;
-  /** Null if the server has died meanwhile, or runs a version before 0.5.0. */
+  /** Null if the server has died meanwhile. */
   readonly attempt: Attempt | null;
 }
 
@@ -203,18 +203,17 @@ function addressesIn({ store, initial }: StoppedServer): KnownAddress[] {
   );
 }
 
+const RESTARTING = 'the server is restarting: repeat the command';
+
 async function runningTarget(peer: PeerPort, status: ServerStatus): Promise<Target> {
   const survivor = await peer.survivor();
-  if (survivor === null) {
-    const message = `server ${status.id} cannot recover while it runs, which needs kvraft 0.4.0: stop it, and repeat this command on its machine`;
-    throw invalid(message);
-  }
+  if (survivor === null) throw refused(RESTARTING);
   const attempt: Target['attempt'] = (mode) => attemptRunning(peer, survivor.clusterId, mode);
   const verify = (): Promise<void> => verifyRunning(peer);
   const described = {
     survivor,
-    addresses: status.places ?? [],
-    fatalRequest: status.integrity?.fatalRequest,
+    addresses: status.places,
+    fatalRequest: status.integrity.fatalRequest,
   };
   return { isRunning: true, isInterrupted: false, ...described, verify, attempt };
 }
@@ -243,9 +242,7 @@ async function attemptRunning(peer: PeerPort, clusterId: string, mode: RecoveryM
     if (error instanceof KvraftError && error.outcome === 'unknown') return { refusal: '' };
     throw error;
   });
-  const { refusal = `--skip-entry needs kvraft 0.5.0 on server ${id}` } = response ?? {
-    refusal: 'the server is restarting: repeat the command',
-  };
+  const refusal = response?.refusal ?? RESTARTING;
   if (refusal !== '') throw refused(refusal);
   const check = async (): Promise<Outcome | false> => {
     const current = await peer.ask('process', {}).catch(() => null);

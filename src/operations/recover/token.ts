@@ -31,10 +31,9 @@ export async function recoverToken(
     return null;
   const token = makeToken();
   const response = await peer.ask('admin-token', { user, id: token.id, hash: token.hash, keeps }, TIMEOUT_MS);
-  if (response === null)
+  if (response?.refusal === undefined)
     throw new KvraftError('UNREACHABLE', `server ${id} is starting: repeat the command`, { retryable: true });
-  const { refusal = 'it runs a version before 0.5.0: restart it with --admin-token', revoked = [] } =
-    response;
+  const { refusal, revoked = [] } = response;
   if (response.isUnknown === true)
     throw new KvraftError(
       'TIMEOUT',

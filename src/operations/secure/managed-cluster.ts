@@ -147,8 +147,7 @@ export class ManagedCluster {
     const [status] = running.toSorted(
       (a, b) => Number(b.id === b.leaderId) - Number(a.id === a.leaderId) || b.commitIndex - a.commitIndex,
     );
-    if (status?.places === undefined)
-      throw new KvraftError('UNREACHABLE', 'no server reported the member addresses');
+    if (status === undefined) throw new KvraftError('UNREACHABLE', 'no server reported the member addresses');
     this.admin = found.clientPorts;
     this.status = status;
     this.servers = status.places

@@ -114,7 +114,7 @@ export async function provision(
   const cluster = await ManagedCluster.open(located);
   const { root, admin, status, reporter } = cluster;
   if (admin === null || status === null) throw new KvraftError('UNREACHABLE', 'no server responded');
-  const { places = [], voters, learners } = status;
+  const { places, voters, learners } = status;
   checkReachable([...cluster.servers.flatMap((other) => (other.id === id ? [] : other.hostname)), host]);
   const write = bundleWriter(root, options);
   const isMember = voters.includes(id) || learners.includes(id);

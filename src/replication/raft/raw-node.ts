@@ -124,11 +124,6 @@ export class RawNode extends CoreNode<Message> {
     return mayAnswer ? [{ ...common, type: 'HeartbeatResponse', to: leaderId }] : [];
   }
 
-  /** @deprecated Use `applyHeartbeats`. */
-  signsOfLife(): Message[] {
-    return this.applyHeartbeats();
-  }
-
   // Input of the core.
 
   /**

@@ -3,7 +3,6 @@ import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { DEFAULT_USER, isBase64, isTokenId, type Grants } from '../../api/access-change.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
-import { supports } from '../../common/releases.ts';
 import { ADMIN, type AccessView } from '../../state/access/access.ts';
 import type { ClusterConfig } from '../config/config.ts';
 import type { ConfigInput } from '../config/input.ts';
@@ -170,23 +169,12 @@ function nameFor({ name, token, role }: NewUser, access: AccessView): string {
 }
 
 async function surveyAll(host: AdoptionHost, users: readonly NewUser[]): Promise<Survey> {
-  const {
-    clusterId,
-    voters,
-    learners,
-    places = [],
-    arePlacesReplicated = false,
-    release = 1,
-    closed = '',
-    leaderId,
-  } = host.status();
+  const { clusterId, voters, learners, places, arePlacesReplicated, closed, leaderId } = host.status();
   if (host.config.engine !== 'raft') throw invalid('only a cluster with the Raft engine can be adopted');
   if (leaderId === null || closed !== '')
     throw new KvraftError('UNREACHABLE', `the cluster is not serving: ${closed || 'it has no leader'}`, {
       retryable: true,
     });
-  if (!supports(release, 'adoption'))
-    throw invalid(`the cluster version is ${release}: upgrade all servers, and run kvraft upgrade --finish`);
   const ids = [...new Set([...voters, ...learners])].toSorted((a, b) => a - b);
   const moving = places.find(({ at, to }) => at !== null && to !== undefined);
   if (moving !== undefined) throw invalid(`server ${moving.id} is being moved: finish or cancel that first`);

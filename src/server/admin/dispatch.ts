@@ -76,8 +76,8 @@ type Rows<Host> = Readonly<
 >;
 
 /**
- * Answers a message at the LogPort. Only a bug rejects. An unknown or malformed request gets the status, as in all releases: that is how
- * a newer sender recognizes an older server.
+ * Answers a message at the LogPort. Only a bug rejects. An unknown or malformed request gets the status, which is how the sender
+ * recognizes a member that does not support its request.
  */
 export async function answerPeer<Host extends Member>(
   rows: Rows<Host>,

@@ -328,7 +328,7 @@ export function adminRoutes({ admin, clock, service }: AdminRoutesContext): read
       },
       answer: (exchange, { body: { isTrial = false, ...body } }) =>
         respond(exchange, async (caller) => {
-          const { places: addresses = [] } = await admin.request('status', {}, caller);
+          const { places: addresses } = await admin.request('status', {}, caller);
           const change = changeOf(body, addresses);
           return { effects: await admin.request('cluster-change', { change, isTrial }, caller) };
         }),

@@ -14,7 +14,7 @@ import type { Diagnostics } from '../cluster/diagnostics.ts';
 import { clientsOf, presenceOf, type PresenceParts } from '../cluster/presence.ts';
 import { decodeReads } from '../cluster/read-sharing.ts';
 import { pointsSince } from '../cluster/series.ts';
-import { visibleRequests, withoutClient } from '../cluster/slow-requests.ts';
+import { visibleRequests } from '../cluster/slow-requests.ts';
 import { answerTop, mapKeys, readTop, TOP_ROWS_MAX } from '../cluster/top.ts';
 import { escapeBytes } from '../listeners/escaped-bytes.ts';
 import { SAMPLED_SECONDS } from '../service/activity/samples.ts';
@@ -210,7 +210,7 @@ export const adminRequests = {
     },
   }),
   'change-members': changeAtLeader(fields({ change: memberChange }), ({ change }) => change),
-  /** The wire format of a removal, which release 1 already had. */
+  /** The wire format of a removal. */
   remove: changeAtLeader(fields({ server: integer }), ({ server }) => ({ kind: 'remove', server })),
   join: peer({
     needs: 'secret',
@@ -343,13 +343,10 @@ export const adminRequests = {
     },
   }),
   process: peer({ needs: 'secret', shape: none, handle: ({ processId }: AdminHost) => processId }),
-  /** Clients are included only on request, because version 0.2.0 would pass them on to users who are not allowed to see them. */
   slow: peer({
     needs: 'secret',
-    shape: fields({ withClients: optional(flag) }),
-    handle: ({ replica: { traces } }, { withClients }) => ({
-      requests: withClients === true ? traces.requests : traces.requests.map(withoutClient),
-    }),
+    shape: none,
+    handle: ({ replica: { traces } }) => ({ requests: traces.requests }),
   }),
   top: peer({
     needs: 'secret',
@@ -559,7 +556,7 @@ async function changeMembers(host: AdminHost, change: MemberChange, isTrial: boo
     throw invalid(message);
   }
   const { servers } = await diagnostics.overview();
-  const { places: addresses = [], voters } = host.status();
+  const { places: addresses, voters } = host.status();
   const running = servers.flatMap(({ id, up, isEmptied }) => (up && !isEmptied ? [id] : []));
   const own = host.addressOf(serverId);
   const plan = planChange(change, {

@@ -13,8 +13,8 @@ import { Holders } from './holders.ts';
 import { NO_PRESENCE, presenceOf, type PresenceQuestion } from './presence.ts';
 import { visibleRequests, type ExplainedRequest } from './slow-requests.ts';
 
-function openStore(release: number): GuardedStore {
-  const store = new GuardedStore(nodeClock, {}, release);
+function openStore(): GuardedStore {
+  const store = new GuardedStore(nodeClock);
   store.change({ action: 'set-user', user: 'other', roles: ['app'] });
   return store;
 }
@@ -43,33 +43,30 @@ async function namesOf(store: GuardedStore, user: string, isServerUp: boolean): 
   return (await holders.page('locks', '', userOf(store, user))).rows.map(({ clientName }) => clientName);
 }
 
-for (const release of [2, 3]) {
-  test(`cluster version ${release}: only administrators and the same user see the name of a lock's holder`, async () => {
-    const store = openStore(release);
-    for (const [key, name] of [
-      ['app/named', 'mailer 3'],
-      ['app/unnamed', ''],
-    ] as const) {
-      const principal = userOf(store, 'app', name);
-      const lease = await write(store, principal, {
-        op: 'lease-grant',
-        ttlMs: 60_000,
-        clientName: 'ignored',
-      });
-      const value = Buffer.alloc(0);
-      await write(store, principal, { op: 'set', key, value, flags: 0, ttlMs: 0, when: 'absent', lease });
-    }
-    for (const isServerUp of [true, false]) {
-      const name = isServerUp || release === 3 ? 'mailer 3' : null;
-      assert.deepEqual(await namesOf(store, 'ada', isServerUp), [name, null]);
-      assert.deepEqual(await namesOf(store, 'app', isServerUp), [name, null]);
-      assert.deepEqual(await namesOf(store, 'other', isServerUp), [null, null]);
-    }
-  });
-}
+test("only administrators and the same user see the name of a lock's holder", async () => {
+  const store = openStore();
+  for (const [key, name] of [
+    ['app/named', 'mailer 3'],
+    ['app/unnamed', ''],
+  ] as const) {
+    const principal = userOf(store, 'app', name);
+    const lease = await write(store, principal, {
+      op: 'lease-grant',
+      ttlMs: 60_000,
+      clientName: 'ignored',
+    });
+    const value = Buffer.alloc(0);
+    await write(store, principal, { op: 'set', key, value, flags: 0, ttlMs: 0, when: 'absent', lease });
+  }
+  for (const isServerUp of [true, false]) {
+    assert.deepEqual(await namesOf(store, 'ada', isServerUp), ['mailer 3', null]);
+    assert.deepEqual(await namesOf(store, 'app', isServerUp), ['mailer 3', null]);
+    assert.deepEqual(await namesOf(store, 'other', isServerUp), [null, null]);
+  }
+});
 
 test('only administrators and the same user see the client of a slow request', () => {
-  const store = openStore(3);
+  const store = openStore();
   store.change(
     { action: 'set-role', role: 'reader', grants: { read: [''], write: [], manage: [] } },
     { action: 'set-user', user: 'reader', roles: ['reader'] },
@@ -94,7 +91,7 @@ test('only administrators and the same user see the client of a slow request', (
 });
 
 test('an HTTP header names the client of one request', async (t) => {
-  const store = openStore(3);
+  const store = openStore();
   const { ask } = await start(t, { store });
   const authorization = `Bearer ${store.addToken('app').text}`;
   const grant = async (name?: string): Promise<unknown> => {
@@ -121,7 +118,7 @@ test('an HTTP header names the client of one request', async (t) => {
 });
 
 test('a gRPC client is named after the part of its user agent that the application has set', async () => {
-  const store = openStore(3);
+  const store = openStore();
   const principals = new EtcdPrincipals(store.gate, undefined);
   const token = store.addToken('app').text;
   const identified: (readonly [Principal, string])[] = [];

@@ -94,8 +94,7 @@ export class Diagnostics {
     return this.#seriesOf.get(String(server), async () => {
       const answer = await this.#parts.askForReport(server, { ask: 'series' });
       if ('series' in Object(answer)) return answer as Series;
-      const message = `server ${server} runs an older version of kvraft that keeps no time series`;
-      throw new KvraftError('UNSUPPORTED_VERSION', message);
+      throw new KvraftError('UNREACHABLE', `server ${server} is still starting`, { retryable: true });
     });
   }
 

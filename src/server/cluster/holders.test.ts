@@ -27,7 +27,6 @@ async function pagesOf(seed: number): Promise<Record<string, unknown[]>> {
     Array.from({ length: seed === 0 ? 0 : prng.below(max) }, (_, at) => at);
   const service = new MachineService();
   const { machine } = service;
-  machine.upgrade(2, service.stampMs);
   const write = (...ops: WriteOp[]): readonly WriteResult[] => {
     let results: readonly WriteResult[] = [];
     service.write(ops, 0, (outcome) => (results = outcome.ok ? outcome.results : []));

@@ -29,8 +29,7 @@ function open() {
 }
 
 test('a leased key that was set only if absent is a lock until it is overwritten', async () => {
-  const { service, put, found } = open();
-  service.machine.upgrade(2, service.stampMs);
+  const { put, found } = open();
   put('services/web');
   const lease = put('locks/a', undefined, 'absent');
   put('locks/b', undefined, 'absent');
@@ -40,18 +39,21 @@ test('a leased key that was set only if absent is a lock until it is overwritten
   assert.deepEqual(await found(), ['locks/b']);
 });
 
-test('every leased key written by release 1 is listed as a possible lock', async () => {
+test('a leased key that release 1 has stored without its mark is listed as a possible lock', async (t) => {
   const { service, put, found } = open();
   put('locks/a', undefined, 'absent');
   put('services/web');
-  service.machine.upgrade(2, service.stampMs);
   put('services/mail');
+  const { listings } = service.machine;
+  const listed = listings.leasedKeys(START, 100);
+  t.mock.method(listings, 'leasedKeys', () =>
+    listed.map((each) => (each.key === 'services/mail' ? each : { lease: each.lease, key: each.key })),
+  );
   assert.deepEqual(await found(), ['locks/a', 'services/web']);
 });
 
 test('the first etcd client to request a lock holds it, and the others are queued', async () => {
   const { service, write, put } = open();
-  service.machine.upgrade(2, service.stampMs);
   const leases = [0xabcden, 0x7n, 0x123n].map((name) => {
     const lease = write({ op: 'lease-open', ttlMs: 60_000, name })[0]?.lease;
     return put(`jobs/${name.toString(16)}`, lease);
@@ -65,7 +67,6 @@ test('the first etcd client to request a lock holds it, and the others are queue
 
 test('a paged scan finds a few locks among many leased keys', async () => {
   const { service, write, put } = open();
-  service.machine.upgrade(2, service.stampMs);
   const lease = put('services/first');
   const set = (i: number): WriteOp => ({
     ...{ op: 'set', key: `events/e${i}`, value: Buffer.from('v'), flags: 0, ttlMs: 0, when: 'always', lease },

@@ -44,7 +44,7 @@ export type ShownServer = StatusRow & {
   readonly isEmptied: boolean;
 };
 
-export interface Overview extends ClusterState {
+export interface Overview extends Omit<ClusterState, 'problems'> {
   readonly servers: readonly ShownServer[];
   readonly expected: readonly ExpectedServer[];
   /** The responses as the servers sent them. */
@@ -149,7 +149,7 @@ function waitingOf(
   if (diskSpace === 'nearly-full') return 'its disk is nearly full';
   if (lag !== null) return `catching up: ${lag}`;
   if (diskSpace === 'short') return 'its disk is low on space';
-  return migrating === true ? 'migrating records from an earlier release' : '';
+  return migrating ? 'migrating records from an earlier release' : '';
 }
 
 /** Explains why the cluster has no leader. */

@@ -15,8 +15,8 @@ export interface Client {
   /** The user name, or empty if the client is not authenticated. */
   readonly user: string;
   readonly address: string;
-  /** Empty if the client has no name. Absent before version 0.3.0. */
-  readonly clientName?: string;
+  /** Empty if the client has no name. */
+  readonly clientName: string;
   readonly agoMs: number;
 }
 

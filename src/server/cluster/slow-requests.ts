@@ -15,6 +15,7 @@ export interface SlowRequests {
   readonly silent: readonly MissingServer[];
 }
 
+/** A server of release 6 reports the clients only with `withClients`. */
 export const SLOW_QUESTION = { ask: 'slow', withClients: true } as const;
 
 /** A server's response to `SLOW_QUESTION`. */
@@ -86,7 +87,7 @@ export function withShownKey({ isRedis, ...request }: ExplainedRequest): Explain
   return { ...request, ...(isRedis === true ? namedKey(key) : { key }) };
 }
 
-export const withoutClient = <R extends SlowRequest>({ client: _client, ...request }: R): Omit<R, 'client'> =>
+const withoutClient = <R extends SlowRequest>({ client: _client, ...request }: R): Omit<R, 'client'> =>
   request;
 
 /**

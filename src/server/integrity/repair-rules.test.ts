@@ -14,6 +14,8 @@ const common = {
   members: [0, 1, 2],
   voters: [0, 1, 2],
   quorum: 2,
+  firstIndex: 1,
+  stateBytes: 0,
   addresses: [],
   hashes: [],
 };
@@ -73,7 +75,7 @@ test('a lagging server discards its data only if the snapshot then fits', () => 
   const obstacle = (free: number, discarded: number, kept = 0): string =>
     discardObstacle(
       { freeBytes: free * MIB, discardedBytes: discarded * MIB, keptBytes: kept * MIB },
-      reports({ stateBytes: 96 * MIB }, {}),
+      { stateBytes: 96 * MIB },
     );
   assert.equal(obstacle(40, 60), '');
   assert.match(obstacle(200, 60), /enough space again/);

@@ -51,7 +51,7 @@ export function repairObstacle(own: DamagedServer, others: readonly IntegrityRep
   );
   if (sound.length < leader.quorum)
     return `it needs ${leader.quorum} other voters that are undamaged, up to date and not out of disk space, and has found ${sound.length}`;
-  const hasEntry = ({ isSound, firstIndex = Infinity }: IntegrityReport): boolean =>
+  const hasEntry = ({ isSound, firstIndex }: IntegrityReport): boolean =>
     isSound && firstIndex <= (fatalIndex ?? 0);
   return sound.some(hasEntry) ? LOG_HAS_ENTRY : '';
 }
@@ -74,10 +74,8 @@ export interface DiscardableSpace {
 /** Why discarding a lagging server's data is of no use for the leader's snapshot, or an empty string. */
 export function discardObstacle(
   { freeBytes, discardedBytes, keptBytes }: DiscardableSpace,
-  others: readonly IntegrityReport[],
+  { stateBytes }: Pick<IntegrityReport, 'stateBytes'>,
 ): string {
-  const stateBytes = others.find(({ isLeader }) => isLeader)?.stateBytes;
-  if (stateBytes === undefined) return 'the leader runs an earlier version, so it needs more disk space';
   if (freeBytes >= AMPLE_SHARE * stateBytes + WORKING_BYTES) return HAS_SPACE_AGAIN;
   const missing = stateBytes + WORKING_BYTES - freeBytes - discardedBytes;
   if (missing > keptBytes)
@@ -97,9 +95,10 @@ export function catchUpObstacle(
   serving: readonly IntegrityReport[],
 ): string {
   const leads = ({ isLeader }: IntegrityReport): boolean => isLeader;
-  if (serving.some(leads)) return discardObstacle(space, serving) || repairObstacle(own, serving);
-  if (!responding.some(leads)) return repairObstacle(own, serving);
-  return discardObstacle(space, responding) || 'the leader has not confirmed in time that it has a quorum';
+  const [confirmed, leader] = [serving.find(leads), responding.find(leads)];
+  if (confirmed !== undefined) return discardObstacle(space, confirmed) || repairObstacle(own, serving);
+  if (leader === undefined) return repairObstacle(own, serving);
+  return discardObstacle(space, leader) || 'the leader has not confirmed in time that it has a quorum';
 }
 
 /** A rebuild would bring a removed server back, or displace the server's newer incarnation. */

@@ -13,10 +13,10 @@ export interface IntegrityReport {
   readonly isSound: boolean;
   /** Whether all that keeps it from being sound is a fatal request. It then still votes and stores entries. */
   readonly isStopped?: boolean;
-  /** The first entry that it can send from its log. Absent before version 0.5.0. */
-  readonly firstIndex?: number;
-  /** The disk space that a snapshot of the server's state needs. Absent before version 0.5.0. */
-  readonly stateBytes?: number;
+  /** The first entry that it can send from its log. */
+  readonly firstIndex: number;
+  /** The disk space that a snapshot of the server's state needs. */
+  readonly stateBytes: number;
   readonly members: readonly MemberId[];
   /** The members that keep the cluster available, and how many of them it needs. Empty while a membership change is in flight. */
   readonly voters: readonly MemberId[];
@@ -27,7 +27,7 @@ export interface IntegrityReport {
   readonly hashes: readonly HashSample[];
 }
 
-/** One report from each server that responds. Versions before 0.4.0 respond with their status, which is ignored. */
+/** One report from each server that responds. A member that cannot report responds with its status, which is ignored. */
 export async function reportsOf(servers: readonly Address[]): Promise<IntegrityReport[]> {
   const responses = await Promise.all(
     servers.map((address) => askAt(address)({ ask: 'integrity' }).catch(() => null)),

@@ -21,11 +21,11 @@ export async function foundingOf(
 ): Promise<Founding> {
   const answers = (await Promise.all(others.map(recordAt))).flat();
   const statuses = [own, ...answers.map(({ status }) => status)];
-  if (statuses.some(isInUse) || (own.uptimeMs ?? 0) < DISCOVERY_MS) return 'undecided';
+  if (statuses.some(isInUse) || own.uptimeMs < DISCOVERY_MS) return 'undecided';
   const isNew = statuses.every(({ isFirstStart }) => isFirstStart !== false);
   const responding = isNew ? answers : answers.filter(({ recorded }) => recorded !== null);
   // The server that is slow to respond can have the only record, or the newest.
-  const needed = [...(own.connectedServers ?? []), ...(isNew ? [] : own.voters)];
+  const needed = [...own.connectedServers, ...(isNew ? [] : own.voters)];
   if (!needed.every((id) => id === own.id || responding.some(({ status }) => status.id === id)))
     return 'undecided';
   if (isNew) return 'new';

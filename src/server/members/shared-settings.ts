@@ -1,4 +1,4 @@
-import { isDeepStrictEqual } from 'node:util';
+import { OLDEST_RELEASE } from '../../common/releases.ts';
 import type { ClusterConfig } from '../config/config.ts';
 import type { ConfigInput, TlsInput } from '../config/input.ts';
 import { CONFIG_SETTINGS } from '../config/settings.ts';
@@ -11,13 +11,11 @@ export function sharedSettings(
   { explicit }: ClusterConfig,
   clusterRelease: number,
 ): Omit<JoinConfig, 'servers'> {
-  const sent = CONFIG_SETTINGS.filter(([name, row]) => {
-    if (row.scope === 'machine' || !(name in explicit)) return false;
-    // The joining server may be as old as the cluster version. It would refuse a newer setting, although it behaves like its default.
-    if (row.release <= clusterRelease) return true;
-    // Such a server has no protected mode, and the upgrade asks operators to set this while it still runs.
-    return name !== 'protectedMode' && !isDeepStrictEqual(explicit[name], row.default);
-  });
+  // The joining server may be as old as the cluster version, and would refuse a newer setting.
+  const sent = CONFIG_SETTINGS.filter(
+    ([name, row]) =>
+      row.scope !== 'machine' && name in explicit && row.release <= Math.max(clusterRelease, OLDEST_RELEASE),
+  );
   return {
     ...Object.fromEntries(sent.map(([name]) => [name, explicit[name]])),
     ...(explicit.tls?.clientCertAuth === true && { tls: { clientCertAuth: true } }),

@@ -1,6 +1,7 @@
 /** Sends the LogPort requests of `requests.ts`, for the command line and for servers. */
 import type { MissingServer } from '../../api/http/usage.ts';
 import { invalid, KvraftError, messageOf } from '../../common/errors.ts';
+import { isOutdated, OUTDATED_SERVER } from '../../common/outdated-servers.ts';
 import { askAdmin } from '../../replication/net/admin-client.ts';
 import {
   isRefusedByMachine,
@@ -37,14 +38,20 @@ export const askPeerWith =
   ({ host: hostname, port: logPort }: Pick<Address, 'host' | 'port'>, request: object): Promise<unknown> =>
     askAt(serverAddress({ hostname, logPort }, keys), timeoutMs)(request);
 
-/** Whether a response has this field. An older server answers an unknown request with its status, which does not. */
+/** Whether a response has this field. A member answers a request that it does not support with its status, which does not. */
 const has = (response: unknown, field: string): boolean => field in Object(response);
+
+/** Replaces the row of a member that is too old for this version, whose status cannot be read. */
+export const supportedRow = <Status>(id: number, row: StatusRow<Status>): StatusRow<Status> =>
+  row.up && isOutdated(row as object)
+    ? { id, up: false, refused: true, reason: `it ${OUTDATED_SERVER}` }
+    : row;
 
 /** The status of a server or a monitor. Never rejects. */
 export async function statusRow<Status = ServerStatus>(id: number, ask: Ask): Promise<StatusRow<Status>> {
   try {
     const status = await ask({ ask: 'status' });
-    return status === null ? { id, up: false } : { ...(status as Status), up: true };
+    return status === null ? { id, up: false } : supportedRow(id, { ...(status as Status), up: true });
   } catch (error) {
     const { cause } = error as Error;
     // A refused connection needs no explanation: the process is not running.
@@ -88,7 +95,7 @@ export async function surveyUntilQuorum<Member extends { readonly isServing: boo
   return members;
 }
 
-/** Describes the data of each server that responds and runs version 0.4.0 or later. */
+/** Describes the data of each server that responds. */
 export const survivorsOf = async (servers: readonly Address[]): Promise<Survivor[]> =>
   (await responsesOf(servers, { ask: 'survivor' })).filter((each) => has(each, 'firstView')) as Survivor[];
 
@@ -97,7 +104,7 @@ export interface ServerResponse<T> {
   readonly answer: T;
 }
 
-/** Sends a request to all servers. A response that lacks `field` comes from an older version. */
+/** Sends a request to all servers. A response that lacks `field` is the status of a server that does not support the request. */
 export async function askAll<T>(
   servers: readonly number[],
   ask: (server: number) => Promise<unknown>,
@@ -109,7 +116,7 @@ export async function askAll<T>(
   const silent = all
     .filter(({ answer }) => !has(answer, field))
     .map(({ server, answer }) => {
-      return { server, why: answer === null ? 'does not answer' : 'runs an older version of kvraft' };
+      return { server, why: answer === null ? 'does not answer' : 'does not support this request' };
     });
   return { responses: all.filter(({ answer }) => has(answer, field)) as ServerResponse<T>[], silent };
 }
@@ -189,8 +196,7 @@ async function attempt(ask: Ask, message: object): Promise<ChangeAnswer | null> 
   try {
     const answer = await ask(message);
     if (answer === null || has(answer, 'state')) return answer as ChangeAnswer | null;
-    const reason =
-      'a server runs a kvraft version that does not support this change: upgrade all servers first';
+    const reason = 'a server does not support this change: upgrade all servers first';
     return { state: 'refused', reason };
   } catch (error) {
     return error instanceof KvraftError && error.outcome === 'unknown' ? { state: 'begun' } : null;

@@ -43,7 +43,7 @@ export const podMembers = (cluster: ClusterView, isPod: IsPod): number[] =>
   inOrder([...cluster.voters, ...cluster.learners]).filter((id) => isPod(id, hostOf(cluster, id)));
 
 /** The host of a server, or an empty string if the cluster has no address for it. */
-function hostOf({ places = [] }: ClusterView, id: number): string {
+function hostOf({ places }: ClusterView, id: number): string {
   const place = places.find((each) => each.id === id);
   return (place?.at ?? place?.to)?.host ?? '';
 }
@@ -51,7 +51,7 @@ function hostOf({ places = [] }: ClusterView, id: number): string {
 /** The changes that remove the surplus pods from the cluster, including those that were added but never joined. */
 export function planRemovals(cluster: ClusterView, replicas: number, isPod: IsPod): MemberChange[] {
   const members = podMembers(cluster, isPod);
-  const expected = (cluster.places ?? []).filter(
+  const expected = cluster.places.filter(
     ({ id, at, to }) => at === null && to !== undefined && isPod(id, to.host) && !members.includes(id),
   );
   return [

@@ -9,7 +9,6 @@ import { pause } from '../../base/retry.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import { limits } from '../../common/limits.ts';
-import { supports } from '../../common/releases.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { ReasonLog } from '../../base/reason-log.ts';
 import type { Address, ClusterKeys } from '../../replication/net/tcp-sockets.ts';
@@ -210,7 +209,7 @@ export class Pod {
   }
 
   /** The check of a server that hears no leader. It refuses a leader that was added while it was away, until it is configured with it. */
-  async #followPods({ places = [] }: ServerStatus): Promise<void> {
+  async #followPods({ places }: ServerStatus): Promise<void> {
     const { serverId, statefulSet, logger } = this.#setup;
     const replicas = await statefulSet.replicas();
     if (serverId >= replicas) return;
@@ -242,9 +241,8 @@ export class Pod {
   /** On the leader: removes the surplus pods that have not left by themselves. */
   async #updateMembers(status: ServerStatus): Promise<void> {
     const { serverId, statefulSet, logger } = this.#setup;
-    const canReplicate = supports(status.release ?? 1, 'replicatedAddresses');
     // Moving a server to its own address records all addresses, so that they no longer depend on when each pod started.
-    if (status.arePlacesReplicated !== true && status.voters.length > 1 && canReplicate)
+    if (!status.arePlacesReplicated && status.voters.length > 1)
       await this.#change({ kind: 'move', server: serverId, place: endpointsOf(this.#own) });
     for (const change of planRemovals(status, await statefulSet.replicas(), this.#isPod)) {
       // One removal may have to wait for another, so a failure must not end the loop.

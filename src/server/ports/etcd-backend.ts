@@ -35,10 +35,10 @@ export function etcdBackend(context: ListenerContext): EtcdBackend {
 /** Connects the etcd API's cluster methods to the administrative requests. */
 const etcdCluster = ({ admin, config, measured, replicator }: ListenerContext): EtcdCluster => ({
   async status(caller) {
-    const { places: known = [], ...status } = await admin.request('status', {}, caller);
+    const { places: known, ...status } = await admin.request('status', {}, caller);
     // Until a server is added or moved, the addresses are those of the configuration, which outlasts a removal.
     const members = [...status.voters, ...status.learners];
-    const isExact = status.arePlacesReplicated === true || config.engine !== 'raft';
+    const isExact = status.arePlacesReplicated || config.engine !== 'raft';
     const places = isExact ? known : known.filter(({ id }) => members.includes(id));
     const removed = config.servers
       .filter((server) => !places.some(({ id }) => id === server.id))

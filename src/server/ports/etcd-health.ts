@@ -36,7 +36,7 @@ export function etcdHealthPages({
   const reads: Check = (done) => {
     const server = status();
     if (server.leaderId === null) return done('RAFT NO LEADER');
-    if (server.health?.isCommitStalled === true) return done(COMMIT_STALLED);
+    if (server.health.isCommitStalled) return done(COMMIT_STALLED);
     probe.check((error) => done(error === null ? '' : `QGET ERROR:${status().waiting || error.message}`));
   };
   const health: GatewayPage = {

@@ -32,7 +32,7 @@ export function etcdPages(context: ListenerContext, counts: GrpcCounts): Readonl
         needsName: !config.publicMetrics,
         answer: (reply, _query, principal) => {
           const all =
-            etcdMetricsOf(measured(), service.watch.count, status().diskFreeBytes ?? null) +
+            etcdMetricsOf(measured(), service.watch.count, status().diskFreeBytes) +
             grpcMetricsOf(counts) +
             metrics(principal);
           answerText(reply, 200, all, PrometheusText.type);

@@ -41,7 +41,7 @@ function otherMembers({ directory, own, measured }: ListenerContext): NamedServe
 }
 
 const progressOf = (row: StatusRow): PeerProgress | null =>
-  row.up && row.integrity?.isQuarantined !== true
+  row.up && !row.integrity.isQuarantined
     ? { hasLeader: row.leaderId !== null, appliedIndex: row.lastApplied }
     : null;
 

@@ -2,7 +2,6 @@
 import type { QuotaLimits } from '../../api/access-change.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { nodeClock } from '../../base/node-clock.ts';
-import { supports } from '../../common/releases.ts';
 import type { TlsFiles } from '../../common/tls/tls-files.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
@@ -76,7 +75,7 @@ export async function applyReplicatedSettings(
   const deadlineMs = nodeClock.monotonicMs() + CHANGE_MS_MAX;
   const quota = machine.quotas.find(REDIS_PREFIX);
   const { limits = {} } = quota ?? {};
-  const hasHistory = !isMemoryOnly || !supports(machine.release, 'quotasWithoutHistory');
+  const hasHistory = !isMemoryOnly;
   const history = hasHistory === (limits.history ?? true) ? limits.history : hasHistory;
   const isCurrent = limits.bytes === bytes && limits.evict === evict && limits.history === history;
   const change = isCurrent ? null : maxmemoryChange(quota, { bytes, evict, history });
@@ -86,8 +85,7 @@ export async function applyReplicatedSettings(
   const settings = {
     ...(redisIdleMsMax !== 1_000 * idleSecondsMax && { redisIdleMsMax: 1_000 * idleSecondsMax }),
     ...(redisTrackedKeysMax !== trackedKeysMax && { redisTrackedKeysMax: trackedKeysMax }),
-    ...(supports(machine.release, 'subscriberLimits') &&
-      subscriberChanges(machine.settings, outputLimits.subscribers)),
+    ...subscriberChanges(machine.settings, outputLimits.subscribers),
   };
   if (Object.keys(settings).length > 0)
     await changeAccess(service, { action: 'set-settings', settings }, deadlineMs);

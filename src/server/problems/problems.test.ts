@@ -245,10 +245,6 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       cluster({}, { requestMemoryShortage: { ownBytes: 2 ** 26, allowedBytes: 2 ** 30, isSet: true } }),
       /^warning \[1\] .* allowed to use 1 GiB, but the server has 64 MiB.*settings reset redisRequestMemoryBytesMax/,
     ],
-    [
-      cluster({ requestMemoryShortage: { ownBytes: 2 ** 26, allowedBytes: 2 ** 30, isSet: false } }),
-      /=> .*upgrade --finish/,
-    ],
   ],
   'disk-unwritable': [
     [cluster(leaderless, { ...full, ...leaderless }), /^critical \[1\]/, 'no-leader'],
@@ -528,7 +524,7 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [importing('ended', 'the sides differ', DAY), /^warning .* failed .*: the sides differ/],
   ],
   'upgrade-unfinished': [
-    [cluster({ program: '0.3.0', upgrade: '' }, {}), /^notice .* 0\.3\.0 on server 0; 0\.4\.0 on server 1/],
+    [cluster({ program: '0.6.0' }, {}), /^notice .* 0\.6\.0 on server 0; 0\.7\.0 on server 1/],
     [cluster({ upgrade: 'kvraft upgrade --finish' }), /is waiting for kvraft upgrade --finish/],
     [cluster({ migrating: true }), /still being migrated/],
   ],
@@ -548,8 +544,8 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       /^warning .* historyMsMax: 1000 on server 0; 2000 on servers 1, 2.*`kvraft settings set historyMsMax <value>`/,
     ],
     [
-      cluster({ release: 4 }, configured({ valueBytesMax: null }, 4), configured({ valueBytesMax: 9 }, 4)),
-      /^warning \[1,2\] .* not set on server 1; 9 on server 2.*restart/,
+      cluster(configured({ valueBytesMax: null }), configured({}), configured({ valueBytesMax: 9 })),
+      /^warning .* not set on server 0; 9 on server 2.*settings set/,
     ],
     [
       cluster(configured({ redisVersion: '7.2.0' }), configured({ redisVersion: '7.4.0' })),

@@ -21,10 +21,10 @@ export interface Survivor {
   readonly firstView: FirstView | null;
   /** Set if the server distrusts its log, and so counts towards no quorum. */
   readonly isExcluded?: true;
-  /** The index and term of the last entry that is not just the start of a term. Absent if unknown, as before version 0.5.0. */
+  /** The index and term of the last entry that is not just the start of a term. Absent if unknown. */
   readonly lastWrite?: string;
-  /** The version of its applied state. Absent before version 0.5.0. */
-  readonly version?: number;
+  /** The version of its applied state. */
+  readonly version: number;
   /** Present if the cluster has a continuous backup, and empty if its location is unknown. */
   readonly backupLocation?: string;
   /** The cluster that this server's last recovery has replaced, if that skipped requests. */

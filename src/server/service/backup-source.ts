@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { MemoryAccount } from '../../common/memory-account.ts';
-import { needFor, releaseDraftOf, releaseOf, supports } from '../../common/releases.ts';
+import { needFor, releaseDraftOf } from '../../common/releases.ts';
 import { StateExport, type EntryId, type LogPage } from '../../replication/replica/log/log-export.ts';
 import type { HoldOutcome, ReadOutcome, StateHolder } from '../../replication/replica/replicator.ts';
 import { StateBackup } from '../../state/backup/backup.ts';
@@ -171,13 +171,8 @@ export class BackupSource {
 }
 
 /** A restore to a clock time needs the cluster's wall clock. */
-const withoutClock = ({ release }: KvStateMachine): KvraftError =>
-  supports(release, 'continuousBackups')
-    ? new KvraftError('OVERLOADED', 'the cluster has not set its clock yet', { retryable: true })
-    : new KvraftError(
-        'UNSUPPORTED_VERSION',
-        `continuous backups need cluster version ${releaseOf('continuousBackups')}, but it is ${release}: finish the upgrade`,
-      );
+const withoutClock = (): KvraftError =>
+  new KvraftError('OVERLOADED', 'the cluster has not set its clock yet', { retryable: true });
 
 /** Throws if the state cannot be backed up. */
 function archiveSnapshot(
@@ -185,7 +180,7 @@ function archiveSnapshot(
   { state, stampMs }: Extract<HoldOutcome, { ok: true }>,
 ): ArchiveSnapshot {
   const { version, wallTimeMs: timeMs } = new StateBackup(state, stampMs).facts;
-  if (timeMs === undefined) throw withoutClock(machine);
+  if (timeMs === undefined) throw withoutClock();
   const facts = { ...state.position, version, timeMs, ...releaseDraftOf(needFor(machine.release)) };
   return { facts, state: new StateExport(state) };
 }
@@ -196,8 +191,8 @@ function archivePage(
   { entries, last: { index, term, stampMs }, isLast }: LogPage,
   barrierMs: number,
 ): RpcLogPage | KvraftError {
-  const { epochMs, release, version } = machine;
-  if (epochMs === null || !supports(release, 'continuousBackups')) return withoutClock(machine);
+  const { epochMs, version } = machine;
+  if (epochMs === null) return withoutClock();
   const timeMs = Math.floor(epochMs + Math.max(stampMs, isLast ? barrierMs : 0));
   return { entries, index, term, timeMs, state: isLast ? { version, hash: machine.stateHash() } : null };
 }

@@ -1,6 +1,5 @@
 import type { Past } from '../../api/rpc/rpc-requests.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
-import { releaseOf, supports } from '../../common/releases.ts';
 import { timeBase } from '../../state/format/records.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 
@@ -22,10 +21,6 @@ export function versionOf(past: Past, machine: KvStateMachine, stampMs: number):
 }
 
 function versionAtClockTime(timeMs: number, machine: KvStateMachine, stampMs: number): number | null {
-  if (!supports(machine.release, 'clusterClock')) {
-    const message = `clock times require cluster version ${releaseOf('clusterClock')}: use a version or a duration`;
-    throw new KvraftError('UNSUPPORTED_VERSION', message);
-  }
   const aheadMs = timeMs - stampMs - (machine.epochMs ?? Infinity);
   if (aheadMs <= AHEAD_MS_MAX) return machine.past.versionAt(timeMs, timeBase.wall);
   const message = `that time is ${Math.round(aheadMs / 1_000)} s in the future by the cluster's clock: check its date and time zone`;

@@ -21,10 +21,9 @@ const REMEDIES = {
     'let the subscriber read faster, or raise the hard limit of client-output-buffer-limit pubsub, with CONFIG SET or in redis.conf',
   redisSubscriberSoftBytesMax:
     'let the subscriber read faster, or raise the soft limit of client-output-buffer-limit pubsub, with CONFIG SET or in redis.conf',
-  valueBytesMax:
-    'raise it with kvraft settings set valueBytesMax <value>, up to 16 MiB (before cluster version 5, in the configuration)',
+  valueBytesMax: 'raise it with kvraft settings set valueBytesMax <value>, up to 16 MiB',
   keyBytesMax:
-    'use shorter keys; unless the client uses Redis or etcd, you can raise it with kvraft settings set keyBytesMax <value> (before cluster version 5, in the configuration)',
+    'use shorter keys; unless the client uses Redis or etcd, you can raise it with kvraft settings set keyBytesMax <value>',
   storageQuota:
     'delete keys (kvraft du shows the largest), or raise the quota with kvraft quota set, or maxmemory if that is the limit',
   diskSpace:

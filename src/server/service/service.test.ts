@@ -22,8 +22,8 @@ class Bench {
   readonly store: GuardedStore;
   readonly service: GuardedStore['service'];
 
-  constructor(release?: number) {
-    this.store = new GuardedStore(this.clock, {}, release);
+  constructor() {
+    this.store = new GuardedStore(this.clock);
     this.service = this.store.service;
     this.write(this.service.self, set('app/1', 'a'), set('config/1', 'c'), set('secret/1', 's'));
   }
@@ -345,19 +345,4 @@ test('the audit log records what a change grants, and no hash', () => {
     'ada did set-user bob {"roles":["r"],"password":"set"}',
     'ada did add-token bob {"token":"t1","ttlMs":5}',
   ]);
-});
-
-test('a Redis block with a command of a later release is refused until the upgrade', () => {
-  const bench = new Bench(3);
-  const commands = [
-    ['set', 'a', '1'],
-    ['pfadd', 'b'],
-  ];
-  const op = { op: 'redis', request: { database: 0, resp: 2, commands, watched: [] } } as const;
-  assert.equal(bench.write(bench.as('ada'), op), 'UNSUPPORTED_VERSION');
-  assert.equal(bench.batch(bench.as('ada'), op), 'UNSUPPORTED_VERSION');
-  const { machine } = bench.store;
-  assert.equal(machine.get('redis/0/a'), undefined);
-  machine.upgrade(4, machine.stampMs);
-  assert.equal(bench.write(bench.as('ada'), op), 'ok');
 });

@@ -329,7 +329,6 @@ export class Service {
       | 'oldestVersion'
       | 'oldestVersionIn'
       | 'revisions'
-      | 'hasHistory'
       | 'keyCount'
       | 'release'
       | 'settings'

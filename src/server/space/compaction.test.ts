@@ -20,7 +20,7 @@ async function compactWithFailures(code: ErrorCode, untilMs: number, isTrial = f
     ask,
     clock: { monotonicMs: () => nowMs },
     directory: { servers: [{ id: 0 }, { id: 1 }] },
-    machine: { hasHistory: false, withheld: { isEmpty: true }, oldestVersionIn: () => 1 },
+    machine: { withheld: { isEmpty: true }, revisions: { stateAt: () => 0 }, oldestVersionIn: () => 1 },
     replica: { leaderServer: () => 0 },
   } as unknown as CompactionHost;
   const { servers, silent } = await compact(host, { version: 0, isTrial }, {} as AdminCaller);

@@ -11,7 +11,6 @@ import type { Clock } from '../../base/clock.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { randomPrng } from '../../base/random-prng.ts';
-import { supports } from '../../common/releases.ts';
 import { randomHex } from '../../replication/replica/members/identity.ts';
 import { timeBase } from '../../state/format/records.ts';
 import { askAll } from '../peers/admin-client.ts';
@@ -171,7 +170,10 @@ class CompactionRun {
         resolve,
       ),
     );
-    if (outcome.ok) return outcome.result.status === 'compacted' ? null : 'the cluster version is too old';
+    if (outcome.ok) {
+      const { status } = outcome.result;
+      return status === 'compacted' ? null : `the cluster refused the request: ${status}`;
+    }
     const { code, message } = outcome.error;
     if (code === 'PERMISSION_DENIED' || code === 'UNAUTHENTICATED') throw outcome.error;
     return outcome.error.outcome === 'unknown' ? `${message}; it may still be compacted` : message;
@@ -197,7 +199,6 @@ class CompactionRun {
   #target({ responses }: Survey): number {
     const { machine, service } = this.#host;
     const { keepMs, version } = this.#request;
-    if (!machine.hasHistory) return 0;
     // Like etcd's Compact, this keeps a transaction whole.
     const whole = (at: number): number => {
       const state = machine.revisions.stateAt(at, 'main');
@@ -206,7 +207,7 @@ class CompactionRun {
     if (version !== undefined) return whole(version);
     const wanted =
       keepMs === undefined
-        ? machine.version + Number(supports(machine.release, 'fullCompaction'))
+        ? machine.version + 1
         : whole(
             machine.past.versionAt(service.logTimeMs + machine.downtimeMs - keepMs, timeBase.elapsed) ?? 0,
           );

@@ -29,7 +29,7 @@ export interface Facts<Status = ReplicationFields> extends Responses<Status> {
 
 export type Finding = Omit<Problem, 'code' | 'severity'> & { readonly severity?: Severity };
 
-/** Returns the occurrences of one kind of problem. A field that an older server omits never causes one. */
+/** Returns the occurrences of one kind of problem. A field that the caller is not allowed to see never causes one. */
 export type Rule<Status> = (facts: Facts<Status>) => readonly Finding[];
 
 export function factsOf<Status extends ReplicationFields>(responses: Responses<Status>): Facts<Status> {

@@ -1,5 +1,6 @@
 /** The status fields that all subsystems can rely on, and the responses of a cluster's members. */
 import type { Failure } from '../../common/failure-log.ts';
+import { namesOutdatedServer, OUTDATED_SERVER } from '../../common/outdated-servers.ts';
 import type { Validity } from '../../common/tls/key-files.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { RefusedClone } from '../../replication/net/clone-check.ts';
@@ -26,8 +27,8 @@ export interface ReplicationFields {
   readonly members: readonly number[];
   /** Present if this is one of two voters, which can continue alone with a grant of `needed` Sentinels. */
   readonly sentinels?: WitnessCount;
-  /** The other servers to which this one has a connection. Absent before version 0.5.0. */
-  readonly connectedServers?: readonly number[];
+  /** The other servers to which this one has a connection. */
+  readonly connectedServers: readonly number[];
   /**
    * Why the disk is not accepting writes, or empty if it is. While this server is the leader, such writes are rejected.
    */
@@ -42,13 +43,12 @@ export interface KnownAddress extends ServerEntry {
 }
 
 /** Whether servers join this cluster with `replicaof`, so that its leader assigns the votes. */
-export const assignsVotes = (status: { readonly places?: readonly KnownAddress[] } | undefined): boolean =>
-  status?.places?.some(({ voting }) => voting !== undefined) === true;
+export const assignsVotes = (status: { readonly places: readonly KnownAddress[] } | undefined): boolean =>
+  status?.places.some(({ voting }) => voting !== undefined) === true;
 
 export interface TlsStatus {
   readonly mode: TlsMode;
-  /** Absent before version 0.4.0. */
-  readonly certificates?: readonly Validity[];
+  readonly certificates: readonly Validity[];
   /** Present while the client ports accept both TLS and plaintext. */
   readonly clients?: Readonly<Record<'tls' | 'plaintext', ConnectionUsage>>;
 }
@@ -76,22 +76,22 @@ export interface MonitorStatus {
   /** Why this monitor does not vote. Absent if it does. */
   readonly verdict?: Verdict;
   /** As in `ServerStatus`. */
-  readonly clones?: readonly RefusedClone[];
+  readonly clones: readonly RefusedClone[];
   /** Why the next view cannot start, as known to the leading monitor. Empty if nothing is blocking. */
   readonly waiting: string;
   readonly pid: number;
   readonly uptimeMs: number;
   /** As in `ServerStatus`. The monitors upgrade their group independently of the servers. */
-  readonly program?: string;
-  readonly release?: number;
-  readonly upgrade?: string;
-  readonly failures?: readonly Failure[];
+  readonly program: string;
+  readonly release: number;
+  readonly upgrade: string;
+  readonly failures: readonly Failure[];
   readonly tls?: TlsStatus;
 }
 
 /**
  * A server, or a monitor, as `kvraft status --json` prints it. `reason` says why one that accepts connections is down.
- * `refused` marks one that is running, but refused the caller's certificate or secret.
+ * `refused` marks one that is running, but refused the caller's certificate or secret, or is too old for the caller.
  */
 export type MemberRow<Status> = { readonly refused?: true } & (
   | { readonly id: number; readonly up: false; readonly reason?: string }
@@ -103,6 +103,7 @@ export function absenceOf(
   what: string,
   row: { readonly id: number; readonly reason?: string; readonly refused?: true },
 ): string {
+  if (namesOutdatedServer(row.reason)) return `${what} ${row.id} ${OUTDATED_SERVER}`;
   const state = row.refused ? 'refused the connection' : 'is not responding';
   return `${what} ${row.id} ${state}${row.reason === undefined ? '' : `: ${row.reason}`}`;
 }
@@ -158,11 +159,8 @@ export function unlistedLeader(rows: readonly Row[]): number | null {
 export function unreachableLeader(servers: readonly Row[]): number | null {
   const running = newestFirst(servers);
   const current = running.filter(({ term }) => term === running[0]?.term);
-  // A follower still names a leader whose process has just exited. For an older follower, only a row without a reason shows that.
-  const isFollowed = (id: number, reason: string | undefined): boolean =>
-    current.some(
-      ({ leaderId, connectedServers }) =>
-        leaderId === id && (connectedServers?.includes(id) ?? reason !== undefined),
-    );
-  return servers.find((row) => !row.up && isFollowed(row.id, row.reason))?.id ?? null;
+  // A follower still names a leader whose process has just exited.
+  const isFollowed = (id: number): boolean =>
+    current.some(({ leaderId, connectedServers }) => leaderId === id && connectedServers.includes(id));
+  return servers.find((row) => !row.up && isFollowed(row.id))?.id ?? null;
 }

@@ -10,7 +10,7 @@ import { isExcluded, type IntegrityFields } from './subsystems/integrity.ts';
 
 type Status = ReplicationFields &
   HealthFields &
-  IntegrityFields & { readonly places?: readonly KnownAddress[] };
+  IntegrityFields & { readonly places: readonly KnownAddress[] };
 
 /** The quorum size for this number of voters. */
 export const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1;
@@ -45,14 +45,14 @@ export function describeToleranceWith(running: number, voters: number): string {
 const isUnfit = (server: Status): boolean =>
   hasStalledDisk(server) ||
   server.refusal !== '' ||
-  server.integrity?.isQuarantined === true ||
-  server.integrity?.lacksSpaceToCatchUp === true ||
-  (server.health?.applyLagMs ?? 0) > 0;
+  server.integrity.isQuarantined ||
+  server.integrity.lacksSpaceToCatchUp === true ||
+  server.health.applyLagMs > 0;
 
 /** The voters that are up, but cannot store or apply new entries in time, so that they could not replace a server that fails. */
 function unfitVoters(servers: readonly MemberRow<Status>[]): number[] {
   const running = newestFirst(servers);
-  const followers = running.find(({ id, leaderId }) => id === leaderId)?.health?.followers ?? [];
+  const followers = running.find(({ id, leaderId }) => id === leaderId)?.health.followers ?? [];
   return votersNow(servers).filter(
     (voter) =>
       followers.some(({ id, condition }) => id === voter && condition !== 'ok') ||
@@ -78,7 +78,7 @@ function describePair(servers: readonly MemberRow<Status>[], recorded: number): 
     return `1 of 2 voters is up, and needs ${needed} of ${sentinels} to continue alone: it has ${usable}`;
   }
   const start = `the cluster has 2 voters and ${sentinels}`;
-  const needsBoth = first?.places?.some(({ voting }) => (voting?.replicasMin ?? 0) > 0) === true;
+  const needsBoth = first?.places.some(({ voting }) => (voting?.replicasMin ?? 0) > 0) === true;
   const limit = needsBoth ? ' for reads, but min-replicas-to-write needs both' : '';
   if (unable.length === 0) return `${start}, and tolerates the failure of either server${limit}`;
   return `${start}, but server ${unable.map(({ id }) => id).join(' and server ')} could not continue alone`;

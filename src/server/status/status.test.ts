@@ -31,7 +31,7 @@ test('a field is hidden from other users unless its row says otherwise', (t) => 
   const row = space.fields.diskSpace;
   const original = { ...row };
   t.after(() => Object.assign(row, original));
-  delete row.othersSee;
+  Reflect.deleteProperty(row, 'othersSee');
   assert.deepEqual(visibleStatus(status, user), { id: 1, leaderId: null });
   assert.deepEqual(visibleStatus(status, administrator), status);
   assert.deepEqual(visibleStatus(status, { enforcedPermissions: null }), status);

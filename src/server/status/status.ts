@@ -142,7 +142,7 @@ export function visibleMonitor(
     ...only(status, 'id', 'role', 'term', 'leaderId', 'commitIndex', 'clusterId', 'members', 'waiting'),
     ...only(status, 'view', 'primary', 'backup', 'acknowledged', 'inSync', 'verdict', 'clones'),
     ...only(status, 'pid', 'uptimeMs', 'program', 'release', 'upgrade', 'tls'),
-    ...(status.failures && { failures: tasks.withoutCauses(status.failures) }),
+    failures: tasks.withoutCauses(status.failures),
   };
 }
 

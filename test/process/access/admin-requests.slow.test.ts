@@ -204,7 +204,7 @@ function* mutations(value: unknown, junk: unknown): Iterable<unknown> {
   }
 }
 
-test('a malformed request at the LogPort gets the status, as from an older server', async () => {
+test('a malformed request at the LogPort gets the status, like an unknown one', async () => {
   const nested = Array.from({ length: 20 }).reduce<object>((inner) => ({ inner }), {});
   const junk = [null, 0.5, Number.NaN, 2 ** 60, nested, [[]], Buffer.alloc(1), Array(20_000).fill(0)];
   for (const request of [...junk, 'status', { ask: '__proto__' }, { ask: 'cluster-change' }])

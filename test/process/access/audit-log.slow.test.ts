@@ -28,11 +28,10 @@ test('the audit log records the configured client and operator actions on every 
   const client = await cluster.client(0);
   await client.get('secrets/b');
   client.close();
-  // Release 1 does not support backups.
   const backup = join(cluster.folder, 'backup');
   assert.equal((await kvraft('upgrade', '--finish', '--config', cluster.configFile)).code, 0);
   assert.equal((await kvraft('backup', backup, '--config', cluster.configFile)).code, 0);
-  const removed = await kvraft('remove', '2', '--config', cluster.configFile);
+  const removed = await kvraft('member', 'remove', '2', '--config', cluster.configFile);
   assert.equal(removed.code, 0, removed.stderr);
 
   const read = (): string => readFileSync(join(cluster.folder, 'audit.log'), 'utf8');

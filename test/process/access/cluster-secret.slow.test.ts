@@ -7,7 +7,7 @@ import { secretKey, type ClusterSecret } from '#dist/replication/net/cluster-sec
 import { full } from '../../support/full.ts';
 import { kvraft, kvraftIn } from '../../support/command.ts';
 import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
-import { RELEASE_1, releasedBuild, whyNotBuildable } from '../../support/released.ts';
+import { RELEASE_6, releasedBuild, whyNotBuildable } from '../../support/released.ts';
 import { root } from '../../support/root.ts';
 
 useProductionTimeouts();
@@ -124,8 +124,8 @@ test('a cluster secret can be added, required and rotated under write load', (t)
 
 test(
   'a cluster secret can be added during an upgrade from a released version',
-  { skip: full ? whyNotBuildable(RELEASE_1) : 'only in the full tests' },
-  async (t) => roll(t, Array<string>(3).fill(await releasedBuild(RELEASE_1))),
+  { skip: full ? whyNotBuildable(RELEASE_6) : 'only in the full tests' },
+  async (t) => roll(t, Array<string>(3).fill(await releasedBuild(RELEASE_6))),
 );
 
 test('a server without the secret is excluded and logs the reason, while the others keep serving', async () => {

@@ -18,7 +18,6 @@ import { kvraft } from '../../support/command.ts';
 import { inProcess } from '../../support/in-process.ts';
 import { freePorts } from '../../support/ports.ts';
 import { executableOf, ProcessCluster } from '../../support/processes.ts';
-import { releasedBuild, earlierReleases, whyNotBuildable } from '../../support/released.ts';
 import { root } from '../../support/root.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
@@ -40,13 +39,12 @@ function configFile(config: object): string {
   return file;
 }
 
-/** Starts a cluster of one server with every port that its release has. */
-async function startServer(settings: object = {}, release = Infinity, build = root) {
+/** Starts a cluster of one server with every port. */
+async function startServer(settings: object = {}) {
   const [HttpPort, EtcdPort, RedisPort] = await freePorts(3);
-  const ports = { HttpPort, ...(release >= 2 && { EtcdPort }), ...(release >= 3 && { RedisPort }) };
+  const ports = { HttpPort, EtcdPort, RedisPort };
   const cluster = await ProcessCluster.create(1, settings, () => ports);
   clusters.push(cluster);
-  cluster.builds.set(0, build);
   cluster.startAll();
   const { ClientPort, LogPort } = cluster.address(0);
   const at = (port: number | undefined): string => `127.0.0.1:${port}`;
@@ -324,31 +322,6 @@ for (const [what, env, reason] of [
       location: byOptions(secure, trusted),
       affects: onPorts('status', 'peer'),
     }));
-}
-
-for (const { release, commit } of earlierReleases) {
-  const isTooNew = ({ since = 1 }: Invocation): boolean => since > release;
-  if (!invocations.some(isTooNew)) continue;
-  test(
-    `every command that needs more than release ${release} says so`,
-    { skip: whyNotBuildable(commit) },
-    async (t) => {
-      const server = await startServer({}, release, await releasedBuild(commit));
-      await server.cluster.leader();
-      const refusal = {
-        server,
-        reason: /too old|requires version|upgrade it|a version of kvraft/,
-        codes: [2, 4],
-      };
-      await t.test('with a configuration', (t) =>
-        assertRefused(t, { ...refusal, location: ['--config', server.configWith()], affects: isTooNew }),
-      );
-      if (release > 1) return;
-      await t.test('with --servers', (t) =>
-        assertRefused(t, { ...refusal, location: byOptions(server, {}), affects: onPorts('status', 'peer') }),
-      );
-    },
-  );
 }
 
 test('delete removes the keys with a prefix, and all keys only with --all', async () => {

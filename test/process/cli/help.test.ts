@@ -12,8 +12,6 @@ const SCREEN_LINES = 40;
 /** Pairs of spellings that must run the same command. */
 const spellings = [
   ['slow-requests', 'explain'],
-  ['leader transfer', 'transfer'],
-  ['member remove', 'remove'],
   ['ls', 'list'],
   ['delete', 'rm'],
   ['auth on', 'auth enable'],
@@ -80,7 +78,7 @@ test('the top-level help fits one screen and lists every command under its curre
   const names = (await programFor('')).commands.map((command) => command.name());
   assert.deepEqual(
     listed,
-    names.filter((name) => !['remove', 'transfer', 'pod', 'settle', 'detach'].includes(name)),
+    names.filter((name) => !['pod', 'settle', 'detach'].includes(name)),
   );
   assert.doesNotMatch(stdout, /explain/);
 });

@@ -2,9 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
-import { encodeWelcome, RPC_PREAMBLE } from '#dist/api/rpc/rpc-handshake.js';
-import { encodeReply } from '#dist/api/rpc/rpc-replies.js';
-import { FrameDecoder } from '#dist/common/frame.js';
+import { encodeWelcome } from '#dist/api/rpc/rpc-handshake.js';
 import { kvraft, kvraftIn } from '../../support/command.ts';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
@@ -37,7 +35,7 @@ test('administrative commands discover the cluster through any of its servers', 
   await cluster.kill('SIGKILL', 2);
   assert.deepEqual((await shown()).servers[2], { id: 2, up: false });
   await cluster.leader();
-  const removed = await kvraftIn(named, 'remove', '2');
+  const removed = await kvraftIn(named, 'member', 'remove', '2');
   assert.equal(removed.code, 0, removed.stderr);
   assert.match(removed.stdout, /voters: 0, 1\./);
   await cluster.kill('SIGKILL', 0, 1);
@@ -124,12 +122,10 @@ test('leader transfer and its released spelling both move the leadership', async
   cluster.startAll();
   await cluster.leader();
   await cluster.converged();
-  for (const words of [['leader', 'transfer'], ['transfer']]) {
-    const next = ((await cluster.leader()) + 1) % 3;
-    const { code, stderr } = await kvraft(...words, String(next), '--config', cluster.configFile);
-    assert.equal(code, 0, stderr);
-    assert.equal(await cluster.leader(), next);
-  }
+  const next = ((await cluster.leader()) + 1) % 3;
+  const { code, stderr } = await kvraft('leader', 'transfer', String(next), '--config', cluster.configFile);
+  assert.equal(code, 0, stderr);
+  assert.equal(await cluster.leader(), next);
 });
 
 test('the monitors are also discovered through a server', async () => {
@@ -142,39 +138,27 @@ test('the monitors are also discovered through a server', async () => {
     monitors?.map(({ id, up }) => [id, up]),
     [[0, true]],
   );
-  assert.match((await kvraft('remove', '1', ...servers)).stderr, /has no voters/);
+  assert.match((await kvraft('member', 'remove', '1', ...servers)).stderr, /has no voters/);
 });
 
-test('status reports a server that is too old to describe itself on its client port', async () => {
-  const refusal = { code: 'INVALID_ARGUMENT', message: 'there is no request of type 13' };
-  const responses = [
-    encodeWelcome({
-      features: 0,
-      clusterId: '0'.repeat(32),
-      serverId: 0,
-      leaderId: 0,
-      servers: [],
-      keyBytesMax: 250,
-      valueBytesMax: 1_000,
-    }),
-    encodeReply.error(1, { ...refusal, outcome: 'not-applied', retryable: false, leaderId: null }),
-  ];
-  const old = createServer((socket) => {
-    const frames = new FrameDecoder(1_000);
-    let [receivedBytes, answered] = [0, 0];
-    socket.on('data', (chunk: Buffer) => {
-      frames.push(chunk.subarray(Math.max(0, RPC_PREAMBLE.length - receivedBytes)));
-      receivedBytes += chunk.length;
-      while (answered < responses.length && frames.next() !== null) socket.write(responses[answered++]!);
-    });
+test('status and the upgrade check name a server that is too old, and the remedy', async () => {
+  const welcome = encodeWelcome({
+    ...{ features: 0, clusterId: '0'.repeat(32), serverId: 0, leaderId: 0, servers: [] },
+    ...{ keyBytesMax: 250, valueBytesMax: 1_000 },
   });
-  await new Promise<void>((resolve) => old.listen(0, '127.0.0.1', resolve));
-  const { port } = old.address() as { port: number };
-  const { code, stderr } = await kvraft('status', '--servers', `127.0.0.1:${port}`);
-  old.close();
-  assert.equal(code, 4);
-  assert.match(
-    stderr,
-    /runs a version of kvraft that reports its status only on its LogPort: .* --config\n$/,
+  await using old = createServer((socket) =>
+    socket
+      .on('error', () => undefined)
+      .resume()
+      .write(welcome),
   );
+  await new Promise<void>((resolve) => old.listen(0, '127.0.0.1', resolve));
+  const servers = ['--servers', `127.0.0.1:${(old.address() as { port: number }).port}`];
+  const remedy = /upgrade to 0\.6\.0 first, or stop all servers and start them with this version\n$/;
+  const status = await kvraft('status', ...servers);
+  assert.equal(status.code, 4);
+  assert.match(status.stderr, remedy);
+  const check = await kvraft('upgrade', '--check', ...servers);
+  assert.equal(check.code, 1);
+  assert.match(check.stdout, remedy);
 });

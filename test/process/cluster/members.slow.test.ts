@@ -56,7 +56,8 @@ test('a server joins when it is added to the configuration, and dead servers and
     before.stdout,
     /^ +server 3 is a voter but is missing from the configuration\n.*kvraft member remove 3/m,
   );
-  const remove = (id: number): Promise<CommandResult> => kvraft('remove', String(id), '--config', three);
+  const remove = (id: number): Promise<CommandResult> =>
+    kvraft('member', 'remove', String(id), '--config', three);
   const [unknown, ...twice] = await Promise.all([remove(9), remove(3), remove(3)]);
   assert.equal(unknown.code, 2);
   assert.match(unknown.stderr, /^kvraft: the cluster has no server 9; its servers are 0, 1, 2/);
@@ -95,7 +96,7 @@ test('a server joins when it is added to the configuration, and dead servers and
 test('with primary-backup, remove fails and explains how to remove a server', async () => {
   const monitors = [{ Id: 0, Port: 1 }];
   await using cluster = await ProcessCluster.create(2, { engine: 'primary-backup', monitors });
-  const { code, stderr } = await kvraft('remove', '1', '--config', cluster.configFile);
+  const { code, stderr } = await kvraft('member', 'remove', '1', '--config', cluster.configFile);
   assert.equal(code, 2);
   assert.match(stderr, /has no voters: stop the server, remove it from the configuration/);
 });

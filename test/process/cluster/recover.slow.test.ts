@@ -6,14 +6,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from 'kvraft/client';
-import { supports } from '#dist/common/releases.js';
 import { readConfig } from '#dist/server/config/config.js';
 import { ClusterRecord } from '#dist/server/members/cluster-record.js';
 import { askAt } from '#dist/server/peers/admin-client.js';
 import { commandIn, kvraftIn, type CommandResult } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
-import { earlierReleases, releasedBuild, whyNotBuildable } from '../../support/released.ts';
+import { RELEASE_6, releasedBuild, whyNotBuildable } from '../../support/released.ts';
 import { asAdmin, SecureCluster } from '../../support/secure-cluster.ts';
 
 const FAR = 2 ** 40;
@@ -241,43 +240,37 @@ test(
   },
 );
 
-for (const { release, commit } of earlierReleases) {
-  test(
-    `data of release ${release} is recovered, and keeps its cluster version`,
-    { skip: whyNotBuildable(commit) },
-    async () => {
-      await using servers = await ProcessCluster.create(2);
-      const build = await releasedBuild(commit);
-      for (const id of servers.ids) servers.builds.set(id, build);
-      servers.startAll();
-      await put(servers, 0, 'old');
-      await servers.converged();
-      await servers.kill('SIGKILL', 1);
-      const canRecover = supports(release, 'recovery');
-      if (!canRecover) await expect(run(servers, 'recover 0 --yes'), 2, /stop it/);
-      await servers.kill('SIGKILL', 0);
-      assert.equal((await run(servers, 'recover 0 --yes', killedAtTheEnd(servers))).signal, 'SIGKILL');
-      servers.start(0);
-      if (canRecover) {
-        // The old build finishes the recovery that this build began.
-        await hasVoters(servers, 0, 1);
-        await servers.kill('SIGTERM', 0);
-      } else assert.notEqual(await servers.exitOf(0), 0, 'the old build refuses an unfinished recovery');
+test(
+  'data of release 6 is recovered, and keeps its cluster version',
+  { skip: whyNotBuildable(RELEASE_6) },
+  async () => {
+    await using servers = await ProcessCluster.create(2);
+    const build = await releasedBuild(RELEASE_6);
+    for (const id of servers.ids) servers.builds.set(id, build);
+    servers.startAll();
+    await put(servers, 0, 'old');
+    await servers.converged();
+    await servers.kill('SIGKILL', 1);
+    await servers.kill('SIGKILL', 0);
+    assert.equal((await run(servers, 'recover 0 --yes', killedAtTheEnd(servers))).signal, 'SIGKILL');
+    servers.start(0);
+    // The old build finishes the recovery that this build began.
+    await hasVoters(servers, 0, 1);
+    await servers.kill('SIGTERM', 0);
 
-      servers.builds.clear();
-      servers.start(0);
-      await hasVoters(servers, 0, 1);
-      await servers.kill('SIGTERM', 0);
-      servers.builds.set(0, build);
-      rmSync(join(servers.folder, 'data/server-1'), { recursive: true });
-      servers.startAll();
-      await hasVoters(servers, 1, 2);
-      await put(servers, 1, 'new');
-      const status = await servers.converged();
-      assert.deepEqual([status.keys, status.release ?? 1, status.version > FAR], [2, release, true]);
-    },
-  );
-}
+    servers.builds.clear();
+    servers.start(0);
+    await hasVoters(servers, 0, 1);
+    await servers.kill('SIGTERM', 0);
+    servers.builds.set(0, build);
+    rmSync(join(servers.folder, 'data/server-1'), { recursive: true });
+    servers.startAll();
+    await hasVoters(servers, 1, 2);
+    await put(servers, 1, 'new');
+    const status = await servers.converged();
+    assert.deepEqual([status.keys, status.release, status.version > FAR], [2, 6, true]);
+  },
+);
 
 test('the only server in the configuration is the default, although it has recorded other members', async (t) => {
   const cwd = mkdtempSync(join(tmpdir(), 'kvraft-test-'));

@@ -135,12 +135,13 @@ test(
       }
       await inFirst(growth.wait);
       first.installPackage(root);
-      assert.match((await site.try(ADOPT)).stderr, /upgrade them first/);
+      assert.match((await site.try(ADOPT)).stderr, /upgrade to 0\.6\.0 first, or stop all servers/);
+      for (const machine of machines) await machine.run('systemctl stop old');
       for (const machine of machines) {
         machine.installPackage(root);
-        await machine.run('systemctl restart old');
-        await inFirst(growth.wait);
+        await machine.run('systemctl start old');
       }
+      await inFirst(growth.wait);
       await inFirst('kvraft upgrade --finish --config kvraft/cluster/config.json');
       await complete(site, await site.run(ADOPT));
       assert.match(

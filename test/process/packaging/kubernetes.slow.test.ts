@@ -24,7 +24,7 @@ import { Kubernetes } from '../../support/kubernetes.ts';
 import { chartControllers, clusterSecret, Namespace } from '../../support/namespace.ts';
 import { freePorts } from '../../support/ports.ts';
 import { whyWithout } from '../../support/programs.ts';
-import { RELEASE_2, releasedBuild, whyNotBuildable } from '../../support/released.ts';
+import { RELEASE_2, RELEASE_6, releasedBuild, whyNotBuildable } from '../../support/released.ts';
 import { root } from '../../support/root.ts';
 
 const skip = whyWithout('kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm');
@@ -80,7 +80,7 @@ describe('Kubernetes', { skip }, () => {
 
   test(
     'the plain manifest applies over that of 0.2.0, keeps its data, scales, and recovers from a lost majority',
-    { skip: whyNotBuildable(RELEASE_2) },
+    { skip: whyNotBuildable(RELEASE_2) || whyNotBuildable(RELEASE_6) },
     async () => {
       await using namespace = await Namespace.create({ kubernetes, kubelet }, 'plain', {
         kvraft: clusterSecret(),
@@ -94,8 +94,9 @@ describe('Kubernetes', { skip }, () => {
           .replaceAll(/\b(8000|8100|9000)\b/g, (port) => String(ports[port]));
       const valueIn = (at: number): Promise<string> => namespace.run(at, 'kvraft', 'get', 'greeting');
 
-      images['kvraft'] = await releasedBuild(RELEASE_2);
-      await kubernetes.apply(namespace.name, manifestOf(images['kvraft']));
+      // A rolling upgrade is possible only from release 6.
+      images['kvraft'] = await releasedBuild(RELEASE_6);
+      await kubernetes.apply(namespace.name, manifestOf(await releasedBuild(RELEASE_2)));
       await namespace.settled(3);
       const [oldPods, oldClaims] = [namespace.servers, await namespace.claims()];
       await namespace.run(0, 'kvraft', 'put', 'greeting', 'hello');

@@ -14,7 +14,7 @@ import { kvraft } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
-import { finalReleases, releasedBuild, whyNotBuildable } from '../../support/released.ts';
+import { RELEASE_6, releasedBuild, whyNotBuildable } from '../../support/released.ts';
 import { CLOSED, RawRedis } from '../../support/server/protocols/redis/redis.ts';
 
 const host = '127.0.0.1';
@@ -120,15 +120,13 @@ test('the backup and the spare are the replicas of a primary', async (t) => {
   );
 });
 
-const { commit } = finalReleases.find(({ release }) => release === 3)!;
-
 test(
-  'a running cluster gets a Sentinel port and announced addresses beside a server of release 3',
-  { skip: whyNotBuildable(commit) },
+  'a running cluster gets a Sentinel port and announced addresses beside a server of release 6',
+  { skip: whyNotBuildable(RELEASE_6) },
   async () => {
     const [first = 0, second = 0, SentinelPort = 0] = await freePorts(3);
     await using cluster = await ProcessCluster.create(2, {}, (id) => ({ RedisPort: [first, second][id] }));
-    cluster.builds.set(1, await releasedBuild(commit));
+    cluster.builds.set(1, await releasedBuild(RELEASE_6));
     cluster.startAll();
     await replies(first, 'SET a 1 EX 1000', /^\+OK/);
     await cluster.kill('SIGTERM', 0);

@@ -109,8 +109,13 @@ export const STANDING_FIELDS = [
   ...(['lastApplied', 'places', 'arePlacesReplicated', 'closed', 'awaitsRestore'] as const),
 ];
 
+/** A replica of `kvraft/raft` does not report these. */
+type OnlyOfServers = 'places' | 'arePlacesReplicated' | 'closed';
+
 /** The response to the peer request `standing`. Other kinds of members, and servers of release 6, respond with their status. */
-export type PeerStatus = Pick<ServerStatus, (typeof STANDING_FIELDS)[number]> & History;
+export type PeerStatus = Pick<ServerStatus, Exclude<(typeof STANDING_FIELDS)[number], OnlyOfServers>> &
+  Partial<Pick<ServerStatus, OnlyOfServers>> &
+  History;
 
 /** Whether a server's cluster has been opened to applications. */
 export const isInUse = (status: Pick<PeerStatus, 'clusterId' | 'closed' | 'awaitsRestore'>): boolean =>

@@ -39,10 +39,10 @@ export interface EtcdStatus {
   /** Why the disk accepts no writes; empty if it does. */
   readonly refusal: string;
   /** True while the cluster is down to its space reserve. */
-  readonly refusesNewData?: boolean;
-  readonly diskFreeBytes?: number | null;
+  readonly refusesNewData: boolean;
+  readonly diskFreeBytes: number | null;
   /** The activated alarms. */
-  readonly alarms?: readonly Alarm[];
+  readonly alarms: readonly Alarm[];
   readonly learners: readonly number[];
   /** The addresses of all servers, including those that were added and have not joined yet. */
   readonly places: readonly (ServerEntry & { readonly id: number })[];

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SettingChanges } from '../../../api/settings.ts';
-import { RELEASE } from '../../../common/releases.ts';
 import { boundsOf, KvBench } from '#test/support/server/protocols/etcd/kv/kv-bench.js';
 import { bytes, set } from '#test/support/state/kv.js';
 import { WatchResponse } from './wire/messages/watch.ts';
@@ -10,7 +9,7 @@ import { encodeMessage } from './wire/protobuf.ts';
 const ALL = boundsOf('', null);
 
 function benchWith(settings: SettingChanges): KvBench {
-  const bench = new KvBench({}, RELEASE);
+  const bench = new KvBench();
   bench.write({ op: 'access', change: { action: 'set-settings', settings } });
   return bench;
 }

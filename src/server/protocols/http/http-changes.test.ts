@@ -87,13 +87,7 @@ test('a stream delivers each change to its keys once, in order, and resumes afte
 });
 
 test('a stream includes previous values on request', async (t) => {
-  const { ask, follow, service } = await open(t);
-  assert.equal(
-    (await ask('GET', '/v1/changes?previous=true')).status,
-    501,
-    'the cluster keeps no history yet',
-  );
-  service.machine.upgrade(2, 0);
+  const { ask, follow } = await open(t);
   for (const body of ['x', 'y']) await ask('PUT', '/v1/keys/a', { body });
   await ask('DELETE', '/v1/keys/a');
   const events = await follow('?from=1&values=text&previous=true');
@@ -166,7 +160,6 @@ test('summaries truncate large values', async (t) => {
 
 test('summaries include the age of changes on request', async (t) => {
   const { follow, service } = await open(t);
-  service.machine.upgrade(2, service.stampMs);
   fill(service, ['a']);
   service.stampMs += 500;
   fill(service, ['b']);
@@ -227,7 +220,6 @@ test('a client that resumes from a compacted version or another cluster gets a l
 
 test('a stream includes only keys that its user can read, and ends when the user loses access', async (t) => {
   const store = new GuardedStore(nodeClock);
-  store.machine.upgrade(2, 1_000);
   const { ask, follow } = await open(t, { store });
   const as = (user: string, password: string): Record<string, string> => ({
     authorization: `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}`,

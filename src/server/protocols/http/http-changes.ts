@@ -5,7 +5,6 @@ import { rangeOf } from '../../../api/transaction.ts';
 import type { ChangeEvent } from '../../../state/format/change-event.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import { isNoPage, readChanges, type Cursor, type NoPage } from '../../service/watch/pages.ts';
-import { noHistory } from '../../service/watch/watch.ts';
 import { eventText, positionAfter, wholeValues } from './change-events.ts';
 import { ChangeStream, type EventPage, type StreamQuery, type StreamsHost } from './change-stream.ts';
 import { ChangeSummaries } from './change-summaries.ts';
@@ -62,7 +61,6 @@ class HttpChanges implements StreamsHost {
     if (previous && newest !== undefined)
       throw invalid('summaries do not include previous values: omit either previous or newest');
     if (ago && newest === undefined) throw invalid('ago applies only to summaries: add newest');
-    if (previous && !this.service.store.hasHistory) throw noHistory();
     const ranges = prefix.map(rangeOf);
     const changes = new ChangeStream(
       this,

@@ -8,8 +8,6 @@ import { start } from '#test/support/server/protocols/http/http.js';
 test('the history of a key lists its changes, newest first', async (t) => {
   const { ask, service } = await start(t);
   const read = async (query = ''): Promise<unknown> => (await ask('GET', `/v1/history/a%2F1${query}`)).json();
-  assert.match(JSON.stringify(await read()), /upgrade to release 2/);
-  service.machine.upgrade(2, service.stampMs);
   assert.deepEqual(await read(), { key: 'a%2F1', changes: [] });
   const url = '/v1/keys/a%2F1';
   await ask('PUT', url, { body: 'one' });
@@ -38,8 +36,7 @@ test('the history of a key lists its changes, newest first', async (t) => {
 });
 
 test('a history response is limited in size, but has at least one change', async (t) => {
-  const { ask, service } = await start(t);
-  service.machine.upgrade(2, service.stampMs);
+  const { ask } = await start(t);
   for (let i = 0; i < 4; i++) await ask('PUT', '/v1/keys/a', { body: Buffer.alloc(600_000, i) });
   const sizes: number[] = [];
   for (let before = '', next: number | undefined = 1; next !== undefined; before = `&before=${next}`) {
@@ -60,7 +57,6 @@ test('reading the history of a key requires read permission', async (t) => {
 
 test('keys and lists can be read at an earlier version, with their flags and what remains of their TTL', async (t) => {
   const { ask, service } = await start(t);
-  service.machine.upgrade(2, service.stampMs);
   const operations = ['a', 'b', 'c'].map((key) => ({ op: 'put', key, value: 'old', flags: 7, ttl: 60 }));
   const headers = { 'content-type': 'application/json' };
   await ask('POST', '/v1/batch', { headers, body: JSON.stringify({ operations }) });

@@ -2,7 +2,6 @@ import { invalid } from '../../../common/errors.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { KeyChange } from '../../../state/past/key-changes.ts';
 import type { RecordView } from '../../../state/format/records.ts';
-import { noHistory } from '../../service/watch/watch.ts';
 import { consistency, valuesField } from './http-fields.ts';
 import { checkKey } from './http-keys.ts';
 import { limitOf } from './http-key-requests.ts';
@@ -69,7 +68,6 @@ export const historyRoute = (store: HttpStore): HttpRoute =>
       checkKey(key);
       read(store, exchange, isStale, (view) => {
         const found = view.history(key, before, limit);
-        if (!store.service.store.hasHistory) throw noHistory();
         const changes = fitting(found);
         const isWhole = changes.length === found.length && found.length < limit;
         exchange.answerJson({

@@ -5,8 +5,7 @@ import { GuardedStore } from '#test/support/server/service/access/guarded-store.
 import { fill, start } from '#test/support/server/protocols/http/http.js';
 
 test('a list includes values and key metadata on request', async (t) => {
-  const { ask, service } = await start(t);
-  service.machine.upgrade(2, service.stampMs);
+  const { ask } = await start(t);
   const read = async (query: string): Promise<unknown> => (await ask('GET', `/v1/keys?${query}`)).json();
   await ask('PUT', '/v1/keys/a', { body: 'grüße' });
   await ask('PUT', '/v1/keys/a?ttl=60', { body: 'hello' });
@@ -110,7 +109,6 @@ test('count and delete cover exactly the keys with the prefix', async (t) => {
 
 test('a count is correct after keys are created, deleted or expired, and leaves no version pinned', async (t) => {
   const { ask, service } = await start(t);
-  service.machine.upgrade(2, service.stampMs);
   const count = async (query: string): Promise<unknown> =>
     (await ask('GET', `/v1/keys?count=true&${query}`)).json();
   fill(

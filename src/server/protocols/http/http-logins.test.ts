@@ -9,8 +9,6 @@ const json = { 'content-type': 'application/json' };
 
 async function open(t: TestContext, clusterId?: string) {
   const store = new GuardedStore(nodeClock);
-  // Tokens require cluster version 2.
-  store.machine.upgrade(2, store.logTimeMs);
   const { ask } = await start(t, { store, ...(clusterId !== undefined && { clusterId }) });
   const login = (user: string, password: string, headers: object = {}): Promise<Response> =>
     ask('POST', '/v1/login', { headers: { ...json, ...headers }, body: JSON.stringify({ user, password }) });

@@ -5,7 +5,6 @@ import { start } from '#test/support/server/protocols/http/http.js';
 /** Returns helpers that send a `PATCH` for the key `k` and read its `Kvraft-Ttl`. */
 async function open(t: TestContext) {
   const { ask, service } = await start(t);
-  service.machine.upgrade(2, service.stampMs);
   const patch = async (query: string, body?: string): Promise<[status: number, body: string]> => {
     const response = await ask('PATCH', `/v1/keys/k?${query}`, body === undefined ? {} : { body });
     return [response.status, await response.text()];
@@ -89,10 +88,4 @@ test('an invalid operation is rejected with a reason and has no effect', async (
     assert.equal(outcome, 'not-applied');
   }
   assert.equal(service.machine.version, 0);
-});
-
-test('an operation that the cluster version does not support gets 501 without Retry-After', async (t) => {
-  const { ask } = await start(t);
-  const { status, headers } = await ask('PATCH', '/v1/keys/k?op=getset', { body: 'v' });
-  assert.deepEqual([status, headers.get('retry-after')], [501, null]);
 });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RELEASE, releaseOf } from '../../../common/releases.ts';
+import { RELEASE } from '../../../common/releases.ts';
 import { AccessScript } from '#test/support/state/access/access-script.js';
 import { start } from '#test/support/server/protocols/http/http.js';
 
@@ -14,7 +14,6 @@ test('a request for a database that the cluster does not have is invalid', async
     await statusOf(db, 'INCR'),
     await statusOf(db, 'GET'),
   ];
-  service.machine.upgrade(releaseOf('databaseCount') - 1, service.logTimeMs);
   assert.deepEqual([...(await statusesOf(15)), ...(await statusesOf(16))], [200, 200, 400, 400]);
   new AccessScript(service.machine, RELEASE).change({
     action: 'set-settings',

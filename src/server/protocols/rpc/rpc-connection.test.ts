@@ -101,13 +101,13 @@ test('an operation that the cluster version does not support is refused, but not
   const bench = new RpcBench();
   const { replicator } = bench;
   const client = bench.welcomed();
-  const getset: Op = { op: 'getset', key: 'k', value: Buffer.from('v') };
-  client.batch([getset]);
+  const tooNew: Op = { op: 'access', change: { action: 'set-settings', settings: { redisRdbVersion: 11 } } };
+  client.batch([tooNew]);
   replicator.confirm();
   assert.equal(replicator.proposals.length, 0);
   bench.answer();
   assert.equal(client.takeCode(), 'UNSUPPORTED_VERSION');
-  client.batch([getset]);
+  client.batch([tooNew]);
   replicator.rise();
   replicator.confirm();
   bench.answer();

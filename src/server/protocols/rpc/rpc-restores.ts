@@ -53,23 +53,20 @@ export function restore(service: KvService, principal: Principal, call: RpcCall,
     const message = `version ${version} is too high: the limit is ${limits.restoredVersionMax}`;
     return call.fail(invalid(message));
   }
-  if (request.type === 'backup-note' && !supports(service.store.release, 'backupNotes'))
-    return call.answer(encodeReply.done(call.id));
-  service.submit(principal, commandOf(request, service.store.release), call.deadlineMs, (outcome) => {
+  service.submit(principal, commandOf(request), call.deadlineMs, (outcome) => {
     if (!outcome.ok) return call.fail(outcome.error);
     const reply = outcome.result;
     if (reply.status === 'restoring') call.answer(encodeReply.restore(call.id, reply));
     else if (reply.status === 'noted') call.answer(encodeReply.done(call.id));
-    else call.fail(refusalOf(reply, service.store.release));
+    else call.fail(refusalOf(reply));
   });
 }
 
-function commandOf(request: Request, release: number): ManagingCommand {
+function commandOf(request: Request): ManagingCommand {
   switch (request.type) {
     case 'backup-taken': {
       const { takenAtMs, everyMs } = request;
-      const hasSchedule = everyMs !== undefined && supports(release, 'backupSchedules');
-      return { command: 'note-backup', takenAtMs, ...(hasSchedule && { everyMs }) };
+      return { command: 'note-backup', takenAtMs, ...(everyMs !== undefined && { everyMs }) };
     }
     case 'backup-progress':
       return { command: 'note-archive', index: request.index, timeMs: request.timeMs };
@@ -86,12 +83,8 @@ function commandOf(request: Request, release: number): ManagingCommand {
       return { command, ...fields };
     }
     case 'restore-begin': {
-      const { type: command, takenAtMs, source, ...fields } = request;
-      const hasTime = takenAtMs !== undefined && supports(release, 'clusterClock');
-      const hasSource = source !== undefined && supports(release, 'backupNotes');
-      return hasTime
-        ? { command, ...fields, takenAtMs, ...(hasSource && { source }) }
-        : { command, ...fields };
+      const { type: command, ...fields } = request;
+      return { command, ...fields };
     }
     case 'restore-block': {
       const { type: command, ...fields } = request;
@@ -106,7 +99,7 @@ function commandOf(request: Request, release: number): ManagingCommand {
   }
 }
 
-function refusalOf(reply: Reply, release: number): KvraftError {
+function refusalOf(reply: Reply): KvraftError {
   switch (reply.status) {
     case 'not-empty': {
       const before = reply.isRestored ? 'this backup has already been restored here: ' : '';
@@ -123,10 +116,7 @@ function refusalOf(reply: Reply, release: number): KvraftError {
       return invalid(IMPORT_RUNNING);
     case 'no-restore':
       return new KvraftError('NOT_FOUND', 'no restore of this backup is in progress');
-    default: {
-      if (supports(release, 'backups')) return invalid(`the cluster refused the request: ${reply.status}`);
-      const message = 'the cluster version is 1, which does not support backups: finish the upgrade';
-      return new KvraftError('UNSUPPORTED_VERSION', message);
-    }
+    default:
+      return invalid(`the cluster refused the request: ${reply.status}`);
   }
 }

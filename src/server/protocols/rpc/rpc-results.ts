@@ -12,7 +12,7 @@ const isUnusual = ({ status, value }: OpResult): boolean =>
   status === 'wrong-type' ||
   (value !== undefined && fittingReply(value) !== value);
 
-/** Adapts a result to the client. An older one would treat an unknown status as corruption. */
+/** Adapts a result to the client. The protocol sends some statuses only to clients whose hello accepts them. */
 function sentResult(result: OpResult, host: RpcExecutionHost): OpResult {
   const { status, value } = result;
   if (status === 'no-space' && !host.canRead(clientFeature.noSpace))

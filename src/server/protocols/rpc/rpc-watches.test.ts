@@ -267,15 +267,10 @@ test(
   },
 );
 
-test('events include the previous record on request, once the cluster keeps history', () => {
+test('events include the previous record on request', () => {
   const bench = new RpcBench();
   const client = bench.welcomed();
-  const { machine } = bench.replicator;
   const watch = { type: 'watch', prefix: 'k', from: 1, previous: true } as const;
-  client.ask(watch);
-  bench.answer();
-  assert.equal(client.takeCode(), 'UNSUPPORTED_VERSION');
-  machine.upgrade(2, 0);
   write(bench, client, [set('k'), set('other'), set('k', 2), { op: 'delete', key: 'k', version: 0 }]);
   client.ask(watch);
   bench.answer();
@@ -297,7 +292,6 @@ test('a value and its previous value that exceed one frame are not sent together
   const bench = new RpcBench();
   const client = bench.welcomed();
   const { machine } = bench.replicator;
-  machine.upgrade(2, 0);
   write(bench, client, [set('k')]);
   const record = { version: 1, flags: 0, expiresAtMs: 0, lease: 0, marks: 0, value: Buffer.alloc(10 * MIB) };
   machine.past.changes = () => [{ version: 1, key: 'k', type: 'put', record, previous: record }];

@@ -136,7 +136,7 @@ export class RpcWatches {
     // Evict the oldest position, because a client that closes a watch between two requests does not report that.
     const [oldest = ''] = this.#positions.size > rpcLimits.watchesMax ? this.#positions.keys() : [];
     this.#positions.delete(oldest);
-    // Clients of release 1 cannot decode `scope`.
+    // The reply has a scope only if the request has one.
     call.answer(encodeReply.watch(call.id, request.scope === undefined ? page : { ...page, scope }));
   }
 

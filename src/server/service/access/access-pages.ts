@@ -26,7 +26,7 @@ export function accessPage(
   principal: Pick<Principal, 'user' | 'enforcedPermissions'>,
   after: string,
   logTimeMs: number,
-): AccessPage {
+): Omit<AccessPage, 'settings' | 'settingSources'> {
   const { user, enforcedPermissions: permissions } = principal;
   const seesAll = permissions === null || permissions.mayAll('manage');
   const sees = (prefix: string): boolean => seesAll || permissions.mayReadSome(prefix);

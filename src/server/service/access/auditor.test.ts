@@ -119,7 +119,6 @@ test('the denial of a range names its prefix or both of its ends', async () => {
 
 test('each key that a Redis request uses is audited once, whether the request names it or not', async () => {
   const store = new GuardedStore(nodeClock);
-  store.machine.upgrade(3, 1_000);
   store.change({ action: 'set-role', role: 'app', grants: { read: [], write: ['redis/0/a'], manage: [] } });
   const app = await enter(store, 'app', 'pässword');
   const requestOf = (line: string) => ({ database: 0, resp: 2, commands: [line.split(' ')] }) as const;

@@ -17,7 +17,7 @@ const FORGOTTEN_MIN = 1_000;
 
 /**
  * Tracks which clients of this server hold which leases, and therefore locks. The replicated state records
- * no addresses, and no client names before cluster version 3.
+ * no addresses.
  */
 export class LeaseHolders {
   readonly #holders = new Map<number, LeaseHolder>();

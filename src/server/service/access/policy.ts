@@ -134,7 +134,7 @@ export class Policy {
     const { machine, self } = this.#setup;
     if (request.type === 'write') {
       const { release } = machine;
-      const invalid = tooNew(request.ops, release) ?? oversizedKey(request, release);
+      const invalid = tooNew(request.ops, release) ?? oversizedKey(request);
       if (invalid !== null || request.terms?.isGranted === true) return invalid;
     }
     if (principal === self) return null;
@@ -370,10 +370,10 @@ function missingForRedis(request: RedisRequest, permissions: Permissions, databa
  * Refuses a key above the ceiling of the log's format, because that key would make every replica reject its whole batch. The protocols
  * enforce the configured limit, which is lower, while they parse.
  */
-function oversizedKey({ ops, terms }: WriteRequest, release: number): KvraftError | null {
+function oversizedKey({ ops, terms }: WriteRequest): KvraftError | null {
   let longest = terms?.fence?.lock.length ?? 0;
   for (const op of ops) longest = Math.max(longest, longestKeyOf(op));
-  return keyTooLong(longest, release);
+  return keyTooLong(longest);
 }
 
 /** Only a user who could disable authentication again is allowed to enable it. */

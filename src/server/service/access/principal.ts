@@ -121,7 +121,7 @@ export class Principal {
 
   get userId(): number {
     if (this.#current() === null) return 0;
-    // Release 1 does not know session owners, and no users can exist while a server of that release runs.
+    // Sessions have no owner until the users or roles have first changed.
     return this.#login?.id ?? (this.#host.access.version === 0 ? 0 : SERVER);
   }
 

@@ -1,5 +1,4 @@
 import type { Clock } from '../../../base/clock.ts';
-import { supports } from '../../../common/releases.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
 
 /** A use is recorded only if the recorded one is at least this old, which bounds the log entries for each token. */
@@ -9,7 +8,7 @@ const WRITE_MS_MAX = 1_000;
 const COMMAND_TOKENS_MAX = 1_000;
 
 export interface TokenUsesSetup {
-  readonly machine: Pick<KvStateMachine, 'access' | 'release' | 'epochMs'>;
+  readonly machine: Pick<KvStateMachine, 'access' | 'epochMs'>;
   readonly clock: Clock;
   readonly logTimeMs: () => number;
   /** False while the cluster cannot take a write, or needs its remaining disk space for removals. */
@@ -42,8 +41,8 @@ export class TokenUses {
   /** Whether a use of this token would be recorded now. */
   isDue(id: string): boolean {
     const { machine, logTimeMs } = this.#setup;
-    const { release, epochMs } = machine;
-    if (!supports(release, 'tokenDetails') || epochMs === null) return false;
+    const { epochMs } = machine;
+    if (epochMs === null) return false;
     // The cluster's clock can be set back.
     return Math.abs(logTimeMs() + epochMs - (this.#usedAtMs(id) ?? Infinity)) >= USE_RESOLUTION_MS;
   }

@@ -138,7 +138,7 @@ function simulate(seed: number): number {
     TestService,
     TestService,
   ];
-  for (const each of [machine, whole]) each.upgrade(seed % 2 === 0 ? 3 : RELEASE, 0);
+  if (seed % 2 === 1) for (const each of [machine, whole]) each.upgrade(RELEASE, 0);
   const clients = [machine, whole].map((each) => new Client(each));
   const states: [version: number, values: (string | undefined)[]][] = [];
   const followers: { plan: Plan; follower: Follower; isInGap: boolean }[] = [];

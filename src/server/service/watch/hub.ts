@@ -205,8 +205,8 @@ export class WatchHub {
    * changes, or find them compacted.
    */
   get progressThreshold(): number {
-    const { version, past, hasHistory, oldestVersion } = this.machine;
-    return Math.max(version - CHUNK_CHANGES, past.safeFrom, hasHistory ? oldestVersion : 0);
+    const { version, past, oldestVersion } = this.machine;
+    return Math.max(version - CHUNK_CHANGES, past.safeFrom, oldestVersion);
   }
 
   readonly #changed = (): void => {

@@ -105,7 +105,7 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
     const canDecide = !this.isAdmitted && (needsFullAccess || this.scope.allowsAny);
     const refusal = (canDecide ? this.#admit() : null) ?? (byTransaction ? this.#seekTransaction() : null);
     if (refusal !== null) this.close();
-    else if (!needsFullAccess && (this.scope.needsBarrier || this.#refusal() !== null)) this.#recheck();
+    else if (!needsFullAccess && (this.scope.needsBarrier || this.scope.refusal() !== null)) this.#recheck();
     else this.resume();
     // Either this server lags, or the version is from another cluster, and the client would miss the changes below it.
     if (refusal === null && !byTransaction && this.#isAhead)
@@ -143,7 +143,7 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
 
   #run(): void {
     if (!this.#sink.hasCapacity()) return this.#sink.blocked();
-    if (this.#refusal() !== null) return this.#recheck();
+    if (this.scope.refusal() !== null) return this.#recheck();
     // A watch that the hub has moved to its start or beyond has missed nothing.
     this.#isSeeking &&= this.next < this.start;
     const refusal = this.#isSeeking ? this.#seekTransaction() : null;
@@ -196,19 +196,12 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
     return null;
   }
 
-  /** Why the watch cannot continue, according to the local state. */
-  #refusal(): KvraftError | null {
-    // For a watch by transaction, changes from before release 2 count as compacted.
-    const needsHistory = this.withPrevious && this.#request.byTransaction !== true;
-    return this.scope.refusal() ?? (needsHistory && !this.hub.machine.hasHistory ? noHistory() : null);
-  }
-
   /**
    * Continues or ends the watch according to the current permissions, which a lagging server may not have applied yet.
    */
   #recheck(): void {
     const decide = (): void => {
-      const refusal = this.#refusal() ?? this.#admit();
+      const refusal = this.scope.refusal() ?? this.#admit();
       if (refusal === null) return this.resume();
       // Records the denial in the audit log.
       if (refusal.code === 'PERMISSION_DENIED' || refusal.code === 'UNAUTHENTICATED')
@@ -231,12 +224,6 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
     this.#sink.fail(error);
   }
 }
-
-export const noHistory = (): KvraftError =>
-  new KvraftError(
-    'UNSUPPORTED_VERSION',
-    'previous values are available once the upgrade to release 2 is finished: kvraft upgrade --finish',
-  );
 
 const compacted = (from: number): KvraftError =>
   new KvraftError(

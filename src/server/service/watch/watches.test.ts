@@ -37,7 +37,6 @@ class Bench {
 
   constructor(...options: Parameters<typeof open>) {
     const { machine } = open(...options);
-    machine.upgrade(2, 0);
     this.machine = machine;
     this.service = new TestService(this.clock, machine);
     this.#client = new Client(machine);

@@ -41,7 +41,6 @@ for (const [name, op] of Object.entries(largeOps)) {
   test(`the size limit of a batch includes ${name}`, () => {
     const clock = new ManualClock();
     const store = new GuardedStore(clock);
-    store.machine.upgrade(2, store.logTimeMs);
     const propose = store.propose.bind(store);
     let largest = 0;
     store.propose = (command, ...rest) => {
@@ -59,7 +58,6 @@ for (const [name, op] of Object.entries(largeOps)) {
 test('a partly executed call that loses a permission is never reported as not applied', () => {
   const clock = new ManualClock();
   const store = new GuardedStore(clock, { longValueBytes: 100, rewrittenBytesMax: 1_000 });
-  store.machine.upgrade(2, store.logTimeMs);
   const allow = (...write: string[]): void =>
     store.change({ action: 'set-role', role: 'app', grants: { read: [], write, manage: [] } });
   const write = (...ops: Op[]): WriteOutcome => {

@@ -3,7 +3,6 @@ import type { OpResult, Reply } from '../../../api/replies.ts';
 import { nearlyFull } from '../../../api/wire/op-failures.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
-import { supports } from '../../../common/releases.ts';
 import type { ProposeOutcome } from '../../../replication/replica/replicator.ts';
 import type { Command } from '../../../state/commands.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
@@ -117,7 +116,7 @@ export class ClientCommands {
     return this.#parts.machine.preview(session, number, lowest) === 'window-full';
   }
 
-  /** Adds what the state machine needs to detect a change of permissions. Release 1 has no users and cannot decode these fields. */
+  /** Adds what the state machine needs to detect a change of permissions. */
   #signed(command: ClientCommand, principal: Principal): Command {
     const { machine, clock, policy, proposer } = this.#parts;
     const { version } = machine.access;
@@ -129,16 +128,7 @@ export class ClientCommands {
         if (version > 0) return { ...command, ops, access: { user, version } };
         return ops === command.ops ? command : { ...command, ops };
       }
-      case 'keep-alive': {
-        const { lowest, session } = command;
-        const acknowledges = lowest !== undefined && supports(machine.release, 'boundedReplies');
-        return {
-          command: 'keep-alive',
-          session,
-          ...(user !== 0 && { user }),
-          ...(acknowledges && { lowest }),
-        };
-      }
+      case 'keep-alive':
       case 'register':
       case 'end-session':
         return user === 0 ? command : { ...command, user };

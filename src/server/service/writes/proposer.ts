@@ -2,7 +2,6 @@ import { SHARED_OWNER, type Op } from '../../../api/ops.ts';
 import { hasManyArguments, type RequestOrigin } from '../../../api/redis/request.ts';
 import type { OpResult, Reply } from '../../../api/replies.ts';
 import type { KvraftError } from '../../../common/errors.ts';
-import { supports } from '../../../common/releases.ts';
 import type { ProposeOutcome, Replicator } from '../../../replication/replica/replicator.ts';
 import { halfRestored } from '../../../state/backup/restore.ts';
 import { encodeCommand, type Command } from '../../../state/commands.ts';
@@ -43,7 +42,7 @@ export class Proposer {
   /** Names the principal in Redis requests and in new leases, whatever the client has sent. */
   signed(ops: readonly Op[], principal: Principal): readonly Op[] {
     const named = ops.some(isRedis) ? ops.map((op) => this.withOrigin(op, principal)) : ops;
-    return withOwner(named, principal, this.#parts.machine.release);
+    return withOwner(named, principal);
   }
 
   /** A batch of the server's session has one user, the server, so a Redis request names its own. */
@@ -114,13 +113,13 @@ const isLargeRedis = (op: Op): boolean =>
 export const isRedis = ({ op }: Op): boolean => op === 'redis';
 
 /** A lease gets the user and the name of the client that creates it, whatever the request says. */
-function withOwner(ops: readonly Op[], { userId, clientName }: Principal, release: number): readonly Op[] {
+function withOwner(ops: readonly Op[], { userId, clientName }: Principal): readonly Op[] {
   if (!ops.some(createsLease)) return ops;
   return ops.map((op) => {
     if (!createsLease(op) || (op.op === 'lease-open' && op.owner === SHARED_OWNER)) return op;
     const { owner: _owner, clientName: _clientName, ...grant } = op;
     const owned = userId === 0 ? grant : { ...grant, owner: userId };
-    return clientName === '' || !supports(release, 'leaseClientNames') ? owned : { ...owned, clientName };
+    return clientName === '' ? owned : { ...owned, clientName };
   });
 }
 

@@ -11,9 +11,9 @@ import { largeCase } from '#test/support/full.js';
 
 test('an operation that the cluster version does not support is refused, but not because a server lags', () => {
   const bench = new Bench();
-  const getset: Op = { op: 'getset', key: 'a', value: Buffer.from('b') };
+  const tooNew: Op = { op: 'access', change: { action: 'set-settings', settings: { redisRdbVersion: 11 } } };
   const outcomes: WriteOutcome[] = [];
-  const ask = (): void => bench.service.write([getset], 500, (outcome) => outcomes.push(outcome));
+  const ask = (): void => bench.service.write([tooNew], 500, (outcome) => outcomes.push(outcome));
   const confirm = (): void => bench.reads.shift()?.({ ok: true, stampMs: 0 });
   ask();
   assert.equal(outcomes.length, 0, 'this server may be behind');
@@ -25,7 +25,7 @@ test('an operation that the cluster version does not support is refused, but not
   bench.turn();
   assert.equal(bench.proposed.length, 0);
   ask();
-  bench.machine.upgrade(2, 0);
+  bench.machine.upgrade(RELEASE, 0);
   confirm();
   ask();
   bench.turn();
@@ -371,29 +371,6 @@ test('a server that stops fails its waiting calls', () => {
   const [outcome] = outcomes;
   assert.ok(outcome !== undefined && !outcome.ok);
   assert.equal(outcome.error.code, 'STOPPED');
-});
-
-test('before release 5, a batch is resent, and runs once, if the replies to earlier ones have filled the session', () => {
-  const bench = opened({ sessionReplyBytesMax: 1_000 });
-  bench.machine.upgrade(2, 0);
-  const outcomes: WriteOutcome[] = [];
-  const write = (op: Op): void => {
-    bench.service.write([op], 500, (outcome) => outcomes.push(outcome));
-    bench.pass(10);
-  };
-  write({ ...set('a'), value: Buffer.alloc(1_000) });
-  bench.execute();
-  write({ op: 'getset', key: 'a', value: Buffer.from('x') });
-  write(append('b', 'y'));
-  assert.equal(bench.proposed.length, 2);
-  bench.execute();
-  const refused = bench.nextBatch();
-  assert.deepEqual(bench.nextBatch(), { ...refused, lowest: refused.number });
-  assert.deepEqual(
-    outcomes.map(({ ok }) => ok),
-    [true, true, true],
-  );
-  assert.deepEqual(bench.get('b')?.value.length, 1);
 });
 
 test('a write whose large reply was executed in a snapshot fails with an unknown outcome, and is not repeated', () => {

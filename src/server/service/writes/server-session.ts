@@ -2,7 +2,6 @@ import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import type { MemoryAccount } from '../../../common/memory-account.ts';
-import { supports } from '../../../common/releases.ts';
 import { RingQueue } from '../../../base/ring-queue.ts';
 import { SERVER, type Command } from '../../../state/commands.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
@@ -26,8 +25,6 @@ const BATCH_OPS_MAX = 4_096;
 const BATCH_BYTES_MAX = 128 * 1024;
 
 const MEMORY_WAIT_MS = 10;
-
-const OF_SERVER = { isServer: true } as const;
 
 export interface SessionHost {
   readonly memory: Pick<MemoryAccount, 'fits'>;
@@ -152,16 +149,13 @@ export class ServerSession {
       lowest: this.#lowest,
       atomic: isAtomic,
       ops,
-      ...(supports(this.#machine.release, 'boundedReplies') && OF_SERVER),
+      isServer: true,
       ...(fence !== undefined && { fence }),
       ...(version > 0 && { access: { user: SERVER, version } }),
     };
     let deadlineMs = 0;
     for (const call of calls) deadlineMs = Math.max(deadlineMs, call.deadlineMs);
     const ended = (outcome: ProposeOutcome<Reply>): void => {
-      // Before release 5, large replies can fill the session. Acknowledge them, and keep the number, which is still undecided.
-      if (outcome.ok && outcome.result.status === 'window-full')
-        return this.#host.propose({ ...command, lowest: this.#lowest }, deadlineMs, ended);
       this.#inFlight.delete(number);
       this.#opsInFlight -= ops.length;
       if (!outcome.ok && outcome.error.outcome === 'unknown')
@@ -221,7 +215,7 @@ export class ServerSession {
     });
   }
 
-  /** Earlier releases do not know session owners. */
+  /** Sessions have no owner until the users or roles have first changed. */
   #owner(): { readonly user?: number } {
     return this.#machine.access.version === 0 ? {} : { user: SERVER };
   }

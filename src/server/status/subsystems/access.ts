@@ -6,12 +6,12 @@ import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 import type { TlsFields } from './tls.ts';
 
 export interface AccessFields {
-  /** Why the server refuses clients until authentication is enabled, or empty. Absent before version 0.4.0. */
-  readonly closed?: string;
-  /** Present if the server refuses to disable authentication, from version 0.6.0. */
+  /** Why the server refuses clients until authentication is enabled, or empty. */
+  readonly closed: string;
+  /** Present if the server refuses to disable authentication. */
   readonly keepsAuthentication?: true;
-  /** The clients that keep failing to log in. Absent before version 0.5.0. */
-  readonly failedLogins?: readonly FailedLogin[];
+  /** The clients that keep failing to log in. */
+  readonly failedLogins: readonly FailedLogin[];
   /** Present in a secure Raft cluster: whether this server's files may found a cluster that is open at once. */
   readonly isFirstStart?: boolean;
   /** Present in a secure Raft cluster while the server trusts an old and a new secret or CA. */
@@ -58,10 +58,10 @@ export const problems = {
     severity: 'critical',
     rank: 160,
     meaning: 'A server refuses all clients until its users exist. A warning on a follower.',
-    find: perServer(({ id, closed = '', waiting, lastApplied }, { leader }) => {
+    find: perServer(({ id, closed, waiting, lastApplied }, { leader }) => {
       if (closed === '' || leader === undefined) return null;
       // A new or rebuilt server gets the users with the rest of the state.
-      if ((leader.closed ?? '') === '' && (waiting !== '' || lastApplied === 0)) return null;
+      if (leader.closed === '' && (waiting !== '' || lastApplied === 0)) return null;
       return {
         severity: id === leader.id ? 'critical' : 'warning',
         summary: `refuses all clients: ${closed}`,
@@ -77,7 +77,7 @@ export const problems = {
     rank: 400,
     meaning: 'A client has failed to log in five times.',
     find: ({ running }) =>
-      running.flatMap(({ id, failedLogins = [] }) =>
+      running.flatMap(({ id, failedLogins }) =>
         failedLogins.map((logins) => ({
           servers: [id],
           summary: `server ${id} has refused ${describeLogins(logins)}`,

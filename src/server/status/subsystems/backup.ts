@@ -13,21 +13,21 @@ import type { StoreFields } from './store.ts';
 import type { TlsFields } from './tls.ts';
 
 export interface BackupFields {
-  /** When the cluster's last backup was taken, as Unix time in milliseconds, or null. Absent before version 0.3.0. */
-  readonly lastBackupAt?: number | null;
+  /** When the cluster's last backup was taken, as Unix time in milliseconds, or null. */
+  readonly lastBackupAt: number | null;
   /**
    * The time since the last moment that the continuous backup has confirmed as restorable, or else since its start. Null without
-   * one. Absent before version 0.4.0.
+   * one.
    */
-  readonly backupLagMs?: number | null;
+  readonly backupLagMs: number | null;
   /**
    * The Unix time in milliseconds up to which the continuous backup has confirmed that every write can be restored. Null without
-   * one, and until its first snapshot is complete. Absent before version 0.5.0.
+   * one, and until its first snapshot is complete.
    */
-  readonly backupRestorableAt?: number | null;
-  /** The last backup that `kvraft backup --every` has taken, or null. Absent before version 0.4.0. */
-  readonly backupSchedule?: BackupSchedule | null;
-  /** What the backup commands have reported. Absent if nothing, and before version 0.5.0. */
+  readonly backupRestorableAt: number | null;
+  /** The last backup that `kvraft backup --every` has taken, or null. */
+  readonly backupSchedule: BackupSchedule | null;
+  /** What the backup commands have reported. Absent if nothing. */
   readonly backupReport?: BackupReport;
   /** Absent unless a full restore has filled the cluster at cluster version 5 or later. */
   readonly restoredFrom?: RestoreOrigin;
@@ -137,7 +137,7 @@ export const problems = {
     rank: 420,
     meaning: 'The next scheduled backup is late.',
     find: perCluster(({ backupSchedule: schedule }, { nowMs, command }) => {
-      if (schedule == null || nowMs <= backupDueAt(schedule)) return null;
+      if (schedule === null || nowMs <= backupDueAt(schedule)) return null;
       return {
         summary: `the last scheduled backup is ${ageText(nowMs - schedule.takenAtMs)} old, but their interval is ${ageText(schedule.everyMs)}`,
         nextStep: `check that \`kvraft backup --every\` is running, and read its log; if it has been retired, run ${command('backup discontinue')}`,
@@ -185,7 +185,7 @@ export const problems = {
     meaning: 'A cluster with TLS, several voters and keys has never been backed up.',
     find: perCluster(({ lastBackupAt, backupLagMs, tls, voters, keys, uptimeMs }) =>
       lastBackupAt === null &&
-      backupLagMs == null &&
+      backupLagMs === null &&
       tls !== undefined &&
       voters.length > 1 &&
       keys > 0 &&
@@ -204,7 +204,7 @@ export const problems = {
     meaning: 'The last backup is more than 26 hours old, and none is continuous or scheduled.',
     find: perCluster(({ lastBackupAt, backupLagMs, backupSchedule }, { nowMs }) => {
       const ageMs = nowMs - (lastBackupAt ?? nowMs);
-      if (backupLagMs != null || backupSchedule != null || ageMs <= BACKUP_AGE_MS_MAX) return null;
+      if (backupLagMs !== null || backupSchedule !== null || ageMs <= BACKUP_AGE_MS_MAX) return null;
       return {
         summary: `the last backup is ${ageText(ageMs)} old`,
         nextStep:

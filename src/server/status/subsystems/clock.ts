@@ -6,9 +6,9 @@ import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 export interface ClockFields {
   /**
    * How far this server's wall clock is ahead of the cluster's clock; negative if it is behind. Null while that is unknown, as without
-   * a leader. Absent before version 0.4.0.
+   * a leader.
    */
-  readonly clockSkewMs?: number | null;
+  readonly clockSkewMs: number | null;
 }
 
 export const fields: Fields<ClockFields> = {

@@ -5,8 +5,8 @@ import { groupBy, membersOf } from '../facts.ts';
 import { all, type Fields, type Problems } from '../subsystem.ts';
 
 export interface CloneFields {
-  /** The clones of other members that this server refuses. Absent before version 0.5.0. */
-  readonly clones?: readonly RefusedClone[];
+  /** The clones of other members that this server refuses. */
+  readonly clones: readonly RefusedClone[];
 }
 
 export const fields: Fields<CloneFields> = {
@@ -23,7 +23,7 @@ export const problems = {
     rank: 170,
     meaning: 'The cluster refuses a second process with the identity of a member.',
     find: (facts) => {
-      const refused = membersOf(facts).flatMap(({ row }) => (row.up ? (row.clones ?? []) : []));
+      const refused = membersOf(facts).flatMap(({ row }) => (row.up ? row.clones : []));
       return groupBy(refused, ({ id }) => [String(id)]).map(([key, clones]) => {
         const id = Number(key);
         const isServer = id < VIEW_SERVER_IDS_FROM;

@@ -1,26 +1,24 @@
 /** The members and settings in the servers' configurations, compared with the cluster's and with each other. */
 import { FILE_SETTINGS } from '../../../api/settings.ts';
-import { supports } from '../../../common/releases.ts';
 import { REMOVE_AFTER_MS } from '../../../replication/replica/members/vote-policy.ts';
 import { configuredSettings, type ConfiguredSettings } from '../configured-settings.ts';
 import { groupBy, idsOf, listed, type Facts } from '../facts.ts';
 import { unlistedLeader, type KnownAddress, type ReplicationFields } from '../member-status.ts';
 import { all, type Fields, type Problems } from '../subsystem.ts';
 import { isOfSecureCluster, type SecureFields } from './access.ts';
-import type { UpgradeFields } from './upgrade.ts';
 
 export interface ConfigurationFields {
   /** The addresses of all servers, as known to this server. */
-  readonly places?: readonly KnownAddress[];
+  readonly places: readonly KnownAddress[];
   /** True if all servers use the replicated addresses; false if each uses its own configuration. */
-  readonly arePlacesReplicated?: boolean;
+  readonly arePlacesReplicated: boolean;
   /** One message for each server whose address in this server's configuration differs from the cluster's record. */
-  readonly differences?: readonly string[];
-  /** The path of this server's configuration. Absent before version 0.6.0. */
+  readonly differences: readonly string[];
+  /** The path of this server's configuration. Only administrators get it. */
   readonly configFile?: string;
-  /** The cluster-wide settings that this server takes from its configuration. Absent before version 0.5.0. */
-  readonly configuredSettings?: ConfiguredSettings;
-  /** One message for each setting that this server does not apply as it was given. Absent before version 0.6.0. */
+  /** The cluster-wide settings that this server takes from its configuration. */
+  readonly configuredSettings: ConfiguredSettings;
+  /** One message for each setting that this server does not apply as it was given. Only administrators get them. */
   readonly ignoredSettings?: readonly string[];
 }
 
@@ -36,7 +34,7 @@ export const fields: Fields<ConfigurationFields> = {
   ignoredSettings: { read: ({ logger }) => logger.ignored },
 };
 
-type Status = ReplicationFields & ConfigurationFields & SecureFields & UpgradeFields;
+type Status = ReplicationFields & ConfigurationFields & SecureFields;
 
 /** Whether a server is neither a voter nor a learner: it has been removed, or has not joined yet. */
 export function isOutsider(id: number, { engine, newest }: Facts): boolean {
@@ -53,8 +51,7 @@ const filesOf = (servers: readonly Status[]): string[] =>
 /** Until the cluster replicates the addresses, each server lists those of its own file. */
 function removalOf(id: number, { running, configFile }: Facts<Status>): string {
   const listing = running.filter(
-    ({ places = [], arePlacesReplicated }) =>
-      arePlacesReplicated !== true && places.some((place) => place.id === id),
+    ({ places, arePlacesReplicated }) => !arePlacesReplicated && places.some((place) => place.id === id),
   );
   const files = [...(configFile === undefined ? [] : [configFile]), ...filesOf(listing)];
   const restart = listing.length === 0 ? '' : ', and restart them one at a time';
@@ -88,23 +85,21 @@ export const problems = {
     rank: 480,
     meaning: 'The configurations of the servers disagree about a cluster-wide setting.',
     find: ({ running, newest, command }) => {
-      // A lagging server may not know yet that the cluster has set a setting, and an older one reports none.
-      const reporting = running.filter(({ configuredSettings }) => configuredSettings !== undefined);
-      const names = Object.keys(newest?.configuredSettings ?? reporting[0]?.configuredSettings ?? {});
-      return names.flatMap((name) => {
-        const groups = groupBy(reporting, ({ configuredSettings }) => {
-          const value = configuredSettings?.[name];
+      // A lagging server may not know yet that the cluster has set a setting.
+      return Object.keys(newest?.configuredSettings ?? {}).flatMap((name) => {
+        const groups = groupBy(running, ({ configuredSettings }) => {
+          const value = configuredSettings[name];
           return value === undefined ? [] : [String(value ?? 'not set')];
         });
         if (groups.length < 2) return [];
         const values = groups.map(([value, servers]) => `${value} on ${listed('server', idsOf(servers))}`);
-        const isReplicable = name in FILE_SETTINGS && supports(newest?.release ?? 1, 'fileSettings');
         return {
-          servers: idsOf(reporting),
+          servers: idsOf(running),
           summary: `the configurations disagree about ${name}: ${values.join('; ')}`,
-          nextStep: isReplicable
-            ? `choose one value for all servers with ${command(`settings set ${name} <value>`)}`
-            : 'give it the same value in the file and the environment of every server, and restart the changed ones one at a time',
+          nextStep:
+            name in FILE_SETTINGS
+              ? `choose one value for all servers with ${command(`settings set ${name} <value>`)}`
+              : 'give it the same value in the file and the environment of every server, and restart the changed ones one at a time',
         };
       });
     },
@@ -133,10 +128,10 @@ export const problems = {
     meaning: 'A configuration has an outdated address, or a server that is not a member.',
     find: (facts) => {
       const isPending = (id: number): boolean =>
-        facts.newest?.places?.some((place) => place.id === id && place.to !== undefined) === true;
+        facts.newest?.places.some((place) => place.id === id && place.to !== undefined) === true;
       const outsiders = facts.servers.filter(({ id, up }) => !up && isOutsider(id, facts) && !isPending(id));
       return [
-        ...groupBy(facts.running, ({ differences = [] }) => differences).map(([text, servers]) => ({
+        ...groupBy(facts.running, ({ differences }) => differences).map(([text, servers]) => ({
           servers: idsOf(servers),
           summary: `${listed('server', idsOf(servers))}: ${text}`,
           nextStep: `update ${filesOf(servers).join(' and ')} when convenient, because commands and clients use it to find the servers`,

@@ -7,7 +7,7 @@ import type { BackupFields } from './backup.ts';
 import type { StoreFields } from './store.ts';
 
 export interface ExposureFields {
-  /** The ports that admit other machines without any credentials. Absent if there are none, and before version 0.6.0. */
+  /** The ports that admit other machines without any credentials. Absent if there are none. */
   readonly openPorts?: readonly OpenPort[];
 }
 
@@ -46,7 +46,7 @@ export const problems = {
     find: perCluster((server, { engine, command }) => {
       const { id, voters, learners, keys, backupLagMs } = server;
       const isAlone = engine === 'raft' && voters.length + learners.length === 1 && voters[0] === id;
-      if (!isAlone || !(keys > 0) || backupLagMs != null) return null;
+      if (!isAlone || !(keys > 0) || backupLagMs !== null) return null;
       return {
         summary: `server ${id} holds the only copy of the data`,
         nextStep: isOfSecureCluster(server)

@@ -8,8 +8,7 @@ import type { ReplicationFields } from '../member-status.ts';
 import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 
 export interface HealthFields {
-  /** Absent before version 0.5.0. */
-  readonly health?: HealthStatus;
+  readonly health: HealthStatus;
 }
 
 export const fields: Fields<HealthFields> = {
@@ -53,11 +52,11 @@ export const metrics: Metrics = (to, { replica }) => {
 type Status = ReplicationFields & HealthFields;
 
 export const hasStalledDisk = ({ health }: HealthFields): boolean =>
-  health?.slowdown === 'disk-stalled' || health?.slowdown === 'disk-hung';
+  health.slowdown === 'disk-stalled' || health.slowdown === 'disk-hung';
 
 /** Whether no write succeeds, because no server knows a leader or the leader commits nothing. */
 export const isOutage = ({ running, leader }: Facts<Status>): boolean =>
-  running.every(({ leaderId }) => leaderId === null) || leader?.health?.isCommitStalled === true;
+  running.every(({ leaderId }) => leaderId === null) || leader?.health.isCommitStalled === true;
 
 const FIX_DISK = 'check its volume for I/O errors, throttling and other writers, or move it to a faster disk';
 const FIX_CPU = 'raise its CPU limit, and check its machine for swapping and competing processes';
@@ -89,7 +88,7 @@ export const problems = {
     meaning: 'A log write exceeds `diskStallMsMax`. Critical if writes fail.',
     find: perServer((server, facts) => {
       const { id, health } = server;
-      if (health === undefined || !hasStalledDisk(server)) return null;
+      if (!hasStalledDisk(server)) return null;
       const state = health.slowdown === 'disk-hung' ? 'hung' : 'stalled';
       const role = id === facts.leader?.id ? '; it keeps leading until another server can do better' : '';
       return {
@@ -104,7 +103,7 @@ export const problems = {
     rank: 240,
     meaning: 'The syncs of a disk repeatedly exceed an eighth of `diskStallMsMax`.',
     find: perServer(({ health }) =>
-      health?.slowdown === 'disk-slow'
+      health.slowdown === 'disk-slow'
         ? {
             summary: `has a disk that repeatedly syncs slowly; the last sync took ${health.syncMs} ms`,
             nextStep: `${FIX_DISK}; the next write measures it again`,
@@ -117,7 +116,7 @@ export const problems = {
     rank: 250,
     meaning: 'The process of a server is paused most of the time, as by a CPU limit.',
     find: perServer(({ health }) =>
-      health?.slowdown === 'throttled'
+      health.slowdown === 'throttled'
         ? { summary: `is paused ${health.pausedPercent}% of the time`, nextStep: FIX_CPU }
         : null,
     ),
@@ -128,7 +127,7 @@ export const problems = {
     meaning:
       'A fault made a server hand over its role in the last hour. A warning if the network lost entries, as with a wrong MTU.',
     find: perServer(({ health }) => {
-      if (health?.handover == null) return null;
+      if (health.handover === null) return null;
       const { reason, ageMs } = health.handover;
       const known = HANDOVERS[reason];
       if (known === undefined) return null;

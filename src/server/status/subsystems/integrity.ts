@@ -12,8 +12,7 @@ import { stepForClone } from './clones.ts';
 export interface IntegrityFields {
   /** A digest of the state at `lastApplied`. Servers with the same `lastApplied` have the same digest. */
   readonly stateHash: string;
-  /** Absent before version 0.4.0. */
-  readonly integrity?: IntegrityStatus;
+  readonly integrity: IntegrityStatus;
 }
 
 export const fields: Fields<IntegrityFields> = {
@@ -61,13 +60,13 @@ export const metrics: Metrics = (to, { integrity }) => {
 
 type Status = ReplicationFields &
   IntegrityFields &
-  SecureFields & { readonly places?: readonly KnownAddress[] };
+  SecureFields & { readonly places: readonly KnownAddress[] };
 
 /** The threshold of the alert in deploy/alerts.yaml. */
 const REPAIR_SHOWN_MS = 24 * 3_600_000;
 
 /** Whether a server takes no part in replication, because it distrusts its log. */
-export const isExcluded = ({ integrity }: IntegrityFields): boolean => excludes(integrity?.verdict);
+export const isExcluded = ({ integrity }: IntegrityFields): boolean => excludes(integrity.verdict);
 
 /** Whether a server's data directory is empty, an older copy, or that of a cluster which `kvraft recover` has replaced. */
 export const hasLostData = (server: Status, { servers }: Facts): boolean =>
@@ -93,10 +92,10 @@ export const stepForObstacle = (obstacle: string): string =>
   OBSTACLE_STEPS.find(([part]) => part.test(obstacle))?.[1] ?? START_OTHERS;
 
 function stepForExcluded({ id, integrity }: Status, rebuild: string): string {
-  if (integrity?.verdict === 'cloned') return stepForClone(`server ${id}`);
-  if (integrity?.verdict === 'diverged')
+  if (integrity.verdict === 'cloned') return stepForClone(`server ${id}`);
+  if (integrity.verdict === 'diverged')
     return `to keep its writes, see docs/recovery.md#a-server-has-diverged; to discard them, ${rebuild}`;
-  const obstacle = integrity?.repairObstacle ?? '';
+  const obstacle = integrity.repairObstacle;
   if (obstacle === '') return 'wait until it has copied the data of the other servers';
   return `it cannot rebuild itself yet: ${obstacle}; ${stepForObstacle(obstacle)}, or see docs/recovery.md#a-server-is-stale`;
 }
@@ -116,11 +115,11 @@ function stepForFatal(
     return `the cluster was recovered without this request: finish with ${skip}`;
   const ahead = running.filter(
     ({ clusterId, lastApplied, integrity }) =>
-      clusterId === stopped[0]?.clusterId && lastApplied >= index && integrity?.isQuarantined !== true,
+      clusterId === stopped[0]?.clusterId && lastApplied >= index && !integrity.isQuarantined,
   );
   if (ahead.length === 0)
     return `to keep the request, restart a server with more memory or a fixed version; to continue without it, stop its client and run ${skip} on a server's machine; ${FATAL_MANUAL}`;
-  const obstacle = stopped[0]?.integrity?.repairObstacle ?? '';
+  const obstacle = stopped[0]?.integrity.repairObstacle ?? '';
   const delay = obstacle === '' ? '' : `; if this lasts (${obstacle}), ${stepForObstacle(obstacle)}`;
   return `${listed('server', idsOf(ahead))} applied it, so nothing is lost: wait until the data has been copied from there${delay}; ${FATAL_MANUAL}`;
 }
@@ -131,9 +130,9 @@ export const problems = {
     rank: 30,
     meaning: 'Servers cannot apply a request without crashing, and refuse clients.',
     find: (facts) =>
-      groupBy(facts.running, ({ integrity }) => [integrity?.fatalRequest?.position ?? []].flat()).flatMap(
+      groupBy(facts.running, ({ integrity }) => [integrity.fatalRequest?.position ?? []].flat()).flatMap(
         ([position, servers]) => {
-          const request = servers[0]?.integrity?.fatalRequest;
+          const request = servers[0]?.integrity.fatalRequest;
           if (request === undefined) return [];
           return {
             servers: idsOf(servers),
@@ -205,7 +204,7 @@ export const problems = {
     meaning: 'A server has damaged data that awaits repair.',
     find: perServer((server) => {
       const { integrity } = server;
-      if (integrity === undefined || integrity.damage === '' || isExcluded(server)) return null;
+      if (integrity.damage === '' || isExcluded(server)) return null;
       const { damage, isQuarantined, repairObstacle, fatalRequest } = integrity;
       if (fatalRequest !== undefined) return null;
       const obstacle = repairObstacle === '' ? '' : `; it cannot repair itself yet: ${repairObstacle}`;
@@ -223,7 +222,7 @@ export const problems = {
     rank: 110,
     meaning: 'Two servers have different states at one index, and no majority agrees.',
     find: perServer(({ integrity }) => {
-      const index = integrity?.disputedIndex ?? null;
+      const index = integrity.disputedIndex;
       if (index === null) return null;
       return {
         summary: `has a different state than another server at index ${index}, and no majority agrees`,
@@ -236,7 +235,7 @@ export const problems = {
     rank: 500,
     meaning: 'A server has replaced its data with that of the others in the last 24 hours.',
     find: perServer(({ integrity }, { nowMs }) => {
-      const repair = integrity?.lastRepair ?? null;
+      const repair = integrity.lastRepair;
       if (repair === null || nowMs - repair.at >= REPAIR_SHOWN_MS) return null;
       if (/^cannot apply log entry|--skip-entry/.test(repair.damage))
         return {

@@ -27,7 +27,7 @@ const ACCOUNTS = {
 } satisfies Record<string, (parts: ServerParts) => number>;
 
 export interface MemoryFields {
-  /** Absent before version 0.6.0. */
+  /** Only administrators get it. */
   readonly memory?: MemoryUse;
 }
 

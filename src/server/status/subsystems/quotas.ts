@@ -13,9 +13,8 @@ import type { RedisFields } from './redis.ts';
 import { ADD_SPACE, otherFiles, type SpaceFields } from './space.ts';
 
 export interface QuotaFields {
-  /** Absent before version 0.4.0. */
-  readonly nearlyUsedQuotas?: readonly NearlyUsedQuota[];
-  /** The size to which a lack of disk space has recently limited caches. Absent if it has not, and before version 0.6.0. */
+  readonly nearlyUsedQuotas: readonly NearlyUsedQuota[];
+  /** The size to which a lack of disk space has recently limited caches. Absent if it has not. */
   readonly cacheBytesOnDiskMax?: number;
   /** The quota of the cache that was last limited in that way. */
   readonly diskLimitedCaches?: readonly Cache[];
@@ -32,7 +31,7 @@ interface NearlyUsedQuota {
   readonly unit: 'keys' | 'bytes';
   readonly used: number;
   readonly limit: number;
-  /** Present if the quota has an eviction policy. Absent before version 0.6.0. */
+  /** Present if the quota has an eviction policy. */
   readonly evicts?: true;
 }
 

@@ -10,12 +10,12 @@ import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 import { LOADING, type AccessFields } from './access.ts';
 
 export interface RedisFields {
-  /** The Redis databases that a live import keeps read-only. Absent before version 0.4.0. */
-  readonly importedDatabases?: readonly number[];
-  /** The latest report of that import, and its age. Absent if it has sent none, and before cluster version 6. */
+  /** The Redis databases that a live import keeps read-only. */
+  readonly importedDatabases: readonly number[];
+  /** The latest report of that import, and its age. Absent if it has sent none. */
   readonly importer?: ImporterReport & { readonly ageMs: number };
-  /** The number of Redis databases. Absent before version 0.6.0. */
-  readonly redisDatabases?: number;
+  /** The number of Redis databases. */
+  readonly redisDatabases: number;
   /** The latest flushes, oldest first. Absent if none is recorded, and for users who are not administrators. */
   readonly redisFlushes?: readonly Flush[];
 }
@@ -129,7 +129,7 @@ export const problems = {
     rank: 510,
     meaning:
       'A live import from Redis keeps databases read-only. A warning if its command is blocked, has failed or has died.',
-    find: perCluster(({ importedDatabases = [], importer, closed }) => {
+    find: perCluster(({ importedDatabases, importer, closed }) => {
       // The first load of `redis-server` marks its databases in the same way.
       if (importedDatabases.length === 0 || closed === LOADING) return null;
       const { text, ...finding } = importerFinding(importer);

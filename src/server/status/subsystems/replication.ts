@@ -126,8 +126,8 @@ const knowsNoVoter = ({ engine, servers }: Facts<Status>): boolean =>
 /** Says how the other servers show that a server runs although the caller cannot reach it. Returns null if they do not. */
 function evidenceOfRunning(server: number, { servers, leader }: Facts<Status>): string | null {
   if (server === unreachableLeader(servers)) return 'the other servers still follow it as their leader';
-  const isHeard = leader?.health?.followers.some(({ id, condition }) => id === server && condition === 'ok');
-  return isHeard === true && leader?.connectedServers?.includes(server) === true
+  const isHeard = leader?.health.followers.some(({ id, condition }) => id === server && condition === 'ok');
+  return isHeard === true && leader?.connectedServers.includes(server) === true
     ? 'the leader has heard from it in the last seconds'
     : null;
 }
@@ -161,14 +161,13 @@ const noQuorum: Rule<Status> = (facts) => {
 
 /** The lag of a follower that still responds to its leader. A backlog that fills its link can keep others from reaching it. */
 function lagOfResponsive(server: number, { leader }: Facts<Status>): number | undefined {
-  if (leader?.connectedServers?.includes(server) !== true) return undefined;
-  return leader.health?.followers.find(({ id, condition }) => id === server && condition === 'lagging')
-    ?.lagMs;
+  if (leader?.connectedServers.includes(server) !== true) return undefined;
+  return leader.health.followers.find(({ id, condition }) => id === server && condition === 'lagging')?.lagMs;
 }
 
 /** What to do about a server that will not return. */
 function replacementOf(server: number, { newest, running, command }: Facts<Status>): string {
-  if (newest?.places?.some(({ id, voting }) => id === server && voting !== undefined) === true)
+  if (newest?.places.some(({ id, voting }) => id === server && voting !== undefined) === true)
     return newest.voters.includes(server)
       ? 'if it is gone, start another server with replicaof, which takes over its vote'
       : `it has no vote, and is removed after ${REMOVE_AFTER_MS / 60_000} minutes`;
@@ -207,7 +206,7 @@ const WAITING_STEPS: readonly (readonly [RegExp, string])[] = [
 /** Whether a server should follow the leader, and no other rule explains why it does not. */
 function shouldFollow(server: Status, { leader, engine, servers }: Facts<Status>): boolean {
   if (leader === undefined || server.waiting !== '' || isEarlierCopy(server, servers)) return false;
-  if (server.clusterId !== leader.clusterId || server.integrity?.isQuarantined === true) return false;
+  if (server.clusterId !== leader.clusterId || server.integrity.isQuarantined) return false;
   // An idle server of the primary-backup engine receives no log.
   return engine === 'raft' || leader.voters.includes(server.id);
 }
@@ -217,7 +216,7 @@ const hasOwnObstacle = (server: Status): boolean =>
   server.leaderId === null || server.refusal !== '' || hasStalledDisk(server);
 
 const isUnheard = (server: Status, { leader }: Facts<Status>): boolean =>
-  leader?.health?.followers.some(({ id, condition }) => id === server.id && condition === 'silent') === true;
+  leader?.health.followers.some(({ id, condition }) => id === server.id && condition === 'silent') === true;
 
 export const problems = {
   'no-quorum': {
@@ -320,7 +319,7 @@ export const problems = {
     rank: 895,
     meaning: 'A primary has replicas, but too few voters or Sentinels for a failover.',
     find: perCluster((newest, { running }) => {
-      const { voters, learners, places = [] } = newest;
+      const { voters, learners, places } = newest;
       if (voters.length === 2 && newest.sentinels !== undefined) return sentinelFinding(running);
       if (!assignsVotes(newest) || voters.length > 2 || voters.length + learners.length < 2) return null;
       const eligible = places.filter(({ at, copy }) => at !== null && copy !== true).length;
@@ -341,10 +340,9 @@ export const problems = {
       const { waiting } = server;
       if (waiting === '' || isRestoring(server) || hasLostData(server, facts)) return null;
       // `catch-up-blocked` reports this server, and says whether waiting helps.
-      if (WAITS_FOR_DATA.test(waiting) && server.integrity?.lacksSpaceToCatchUp === true) return null;
+      if (WAITS_FOR_DATA.test(waiting) && server.integrity.lacksSpaceToCatchUp === true) return null;
       // `task-failing` reports why this server does not join, or refuses to serve its data.
-      if (waiting === SEEKING && server.failures?.some(({ task }) => JOINING_TASKS.has(task)) === true)
-        return null;
+      if (waiting === SEEKING && server.failures.some(({ task }) => JOINING_TASKS.has(task))) return null;
       // Under the primary-backup engine, the servers repeat what the monitors are waiting for.
       if (facts.monitors.some((row) => row.up && row.waiting === waiting)) return null;
       return {

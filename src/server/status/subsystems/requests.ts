@@ -8,8 +8,8 @@ export interface RequestFields {
   /** The number of client connections on all listeners. */
   readonly connections: number;
   readonly listeners: readonly ListenerStatus[];
-  /** The limits that requests to this server have exceeded in the last ten minutes. Absent before version 0.4.0. */
-  readonly recentRefusals?: readonly RecentRefusal[];
+  /** The limits that requests to this server have exceeded in the last ten minutes. */
+  readonly recentRefusals: readonly RecentRefusal[];
 }
 
 export const fields: Fields<RequestFields> = {
@@ -65,7 +65,7 @@ export const problems = {
     rank: 390,
     meaning: 'A server has refused a request because of a limit in the last ten minutes.',
     find: ({ running, command }) => {
-      const refusals = running.flatMap(({ id, recentRefusals = [] }) =>
+      const refusals = running.flatMap(({ id, recentRefusals }) =>
         recentRefusals.map((refusal) => ({ ...refusal, id })),
       );
       return groupBy(refusals, ({ limit }) => [limit]).map(([limit, group]) => {

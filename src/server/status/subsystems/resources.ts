@@ -3,14 +3,13 @@ import { isMainThread } from 'node:worker_threads';
 import { bytesText } from '../../../common/input/parse-bytes.ts';
 import { limits } from '../../../common/limits.ts';
 import { anonymousMemoryBytes, memoryLimitBytes, RAISE_OPEN_FILES } from '../../../common/process-limits.ts';
-import { supports } from '../../../common/releases.ts';
 import { perServer } from '../facts.ts';
 import type { ServerParts, Usage } from '../parts.ts';
 import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 
 export interface ResourceFields {
-  /** The resources that are more than 90% used. Absent before version 0.5.0. */
-  readonly lowResources?: readonly LowResource[];
+  /** The resources that are more than 90% used. */
+  readonly lowResources: readonly LowResource[];
   readonly requestMemoryShortage?: RequestMemoryShortage;
   /** Present if the server can use less memory than it needs. */
   readonly memoryShortage?: MemoryShortage;
@@ -45,7 +44,7 @@ interface MemoryShortage {
 interface RequestMemoryShortage {
   readonly ownBytes: number;
   readonly allowedBytes: number;
-  /** Whether an administrator has set the limit. Otherwise the cluster version has none. */
+  /** Always true, because only a limit that an administrator has set can be too high. */
   readonly isSet: boolean;
 }
 
@@ -94,15 +93,10 @@ function usagesOf(parts: ServerParts): Record<Resource, Usage | null> {
 
 function requestMemoryShortage({ machine, config }: ServerParts): RequestMemoryShortage | undefined {
   const ownBytes = config.memory.requestBytes;
-  const { settings, release } = machine;
-  const isSet = machine.chosenSettings.redisRequestMemoryBytesMax !== undefined;
   // The automatic limit follows this server as soon as it reaches the leader.
-  if (!supports(release, 'replicatedSettings') || (supports(release, 'requestMemory') && !isSet))
-    return undefined;
-  const allowedBytes = isSet
-    ? settings.redisRequestMemoryBytesMax
-    : settings.redisScriptBytesMax + settings.redisChangesBytesMax + settings.redisReplyBytesMax;
-  return allowedBytes > ownBytes ? { ownBytes, allowedBytes, isSet } : undefined;
+  if (machine.chosenSettings.redisRequestMemoryBytesMax === undefined) return undefined;
+  const allowedBytes = machine.settings.redisRequestMemoryBytesMax;
+  return allowedBytes > ownBytes ? { ownBytes, allowedBytes, isSet: true } : undefined;
 }
 
 function memoryShortage({ config }: ServerParts): MemoryShortage | undefined {
@@ -181,7 +175,7 @@ export const problems = {
     rank: 210,
     meaning: 'More than 90% of a [resource](#resources) is in use.',
     find: ({ running, newest }) =>
-      running.flatMap(({ id, lowResources = [] }) =>
+      running.flatMap(({ id, lowResources }) =>
         lowResources.flatMap(({ resource, used, limit }) => {
           // A newer server can report further resources.
           const { noun, nextStep, isBytes, isReplicated }: Description = Object.hasOwn(DESCRIPTIONS, resource)
@@ -223,7 +217,7 @@ export const problems = {
           : {
               servers: [id],
               summary: `one Redis request can exhaust the memory of server ${id}: it is allowed to use ${bytesText(shortage.allowedBytes)}, but the server has ${bytesText(shortage.ownBytes)} for it`,
-              nextStep: `${command(shortage.isSet ? 'settings reset redisRequestMemoryBytesMax' : 'upgrade --finish')} makes the limit follow the smallest server; or give this server more memory`,
+              nextStep: `${command('settings reset redisRequestMemoryBytesMax')} makes the limit follow the smallest server; or give this server more memory`,
             },
       ),
   },

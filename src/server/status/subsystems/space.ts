@@ -15,20 +15,20 @@ import { START_OTHERS, stepForObstacle, type IntegrityFields } from './integrity
 import { FREE_INODES, type ResourceFields } from './resources.ts';
 
 export interface SpaceFields {
-  /** Free space on the data disk, or null if the system does not report it. Absent before version 0.2.0. */
-  readonly diskFreeBytes?: number | null;
-  /** How the free space compares with the server's reserve (see docs/operations.md). Absent before version 0.4.0. */
-  readonly diskSpace?: SpaceLevel;
-  /** Absent while the space is ample, and before version 0.5.0. */
+  /** Free space on the data disk, or null if the system does not report it. */
+  readonly diskFreeBytes: number | null;
+  /** How the free space compares with the server's reserve (see docs/operations.md). */
+  readonly diskSpace: SpaceLevel;
+  /** Absent while the space is ample. */
   readonly spaceRemedy?: SpaceRemedy;
-  /** What takes the space of the data disk. Absent while the space is ample and there is no cache, and before version 0.6.0. */
+  /** What takes the space of the data disk. Absent while the space is ample and there is no cache. */
   readonly diskUse?: DiskUse;
   /** Present while a backup reads this server's state. */
   readonly pinnedByBackup?: PinnedSpace;
-  /** True while the cluster refuses writes that add data, because too few servers have space. Absent before version 0.4.0. */
-  readonly refusesNewData?: boolean;
-  /** The alarms that etcd clients have activated. Absent before version 0.4.0. */
-  readonly alarms?: readonly Alarm[];
+  /** True while the cluster refuses writes that add data, because too few servers have space. */
+  readonly refusesNewData: boolean;
+  /** The alarms that etcd clients have activated. */
+  readonly alarms: readonly Alarm[];
 }
 
 export const fields: Fields<SpaceFields> = {
@@ -93,7 +93,7 @@ export function otherFiles(servers: readonly (ReplicationFields & SpaceFields)[]
 function acceptsRemovals(facts: Facts<Status>): boolean {
   const { engine, running, leader } = facts;
   const stores = ({ refusal, spaceRemedy, integrity }: Status): boolean =>
-    (refusal === '' || spaceRemedy === 'delete') && integrity?.lacksSpaceToCatchUp !== true;
+    (refusal === '' || spaceRemedy === 'delete') && integrity.lacksSpaceToCatchUp !== true;
   if (leader === undefined || isOutage(facts) || !stores(leader)) return false;
   const unable = running.filter((server) => leader.voters.includes(server.id) && !stores(server));
   return engine !== 'raft' || 2 * unable.length < leader.voters.length;
@@ -101,7 +101,7 @@ function acceptsRemovals(facts: Facts<Status>): boolean {
 
 function stepForRefusal(server: Status, facts: Facts<Status>): string {
   const { command } = facts;
-  const { refusal, lowResources = [], spaceRemedy } = server;
+  const { refusal, lowResources, spaceRemedy } = server;
   if (/E[MN]FILE|too many open files/i.test(refusal)) return RAISE_OPEN_FILES;
   if (!/ENOSPC|EDQUOT|disk is full|quota exceeded/i.test(refusal))
     return 'check that its volume is mounted writable and has no I/O errors, and that its user is allowed to write the data directory';
@@ -137,7 +137,7 @@ function stepForSpace(servers: readonly Status[], facts: Facts<Status>): string 
   return `${first}${command('du')} shows what uses the space: delete keys, or add disk space`;
 }
 
-const lacksSpace = ({ diskSpace = 'ample' }: Status): boolean => diskSpace !== 'ample';
+const lacksSpace = ({ diskSpace }: Status): boolean => diskSpace !== 'ample';
 
 /** Every database has a few free pages. */
 const PINNED_BYTES_MIN = 4 * 1024 * 1024;
@@ -165,7 +165,7 @@ export const problems = {
     rank: 140,
     meaning: 'A lagging server lacks the disk space to catch up.',
     find: perServer(({ integrity, lastApplied }, { servers, running }) => {
-      if (integrity?.lacksSpaceToCatchUp !== true || integrity.damage !== '') return null;
+      if (integrity.lacksSpaceToCatchUp !== true || integrity.damage !== '') return null;
       const { repairObstacle: obstacle } = integrity;
       const summary = 'lacks the disk space to catch up';
       if (obstacle === '' || obstacle === HAS_SPACE_AGAIN)
@@ -206,7 +206,7 @@ export const problems = {
     find: perServer((server, facts) => {
       if (!lacksSpace(server)) return null;
       const { diskSpace, diskFreeBytes } = server;
-      const free = diskFreeBytes == null ? '' : ` (${bytesText(diskFreeBytes)} free)`;
+      const free = diskFreeBytes === null ? '' : ` (${bytesText(diskFreeBytes)} free)`;
       return {
         summary: `has a disk that is ${diskSpace === 'short' ? 'low on space' : 'nearly full'}${free}`,
         nextStep: stepForSpace([server], facts),
@@ -218,7 +218,7 @@ export const problems = {
     rank: 360,
     meaning: 'The disks are nearly full, so the cluster refuses writes that add data.',
     find: perCluster(({ refusesNewData }, facts) =>
-      refusesNewData === true
+      refusesNewData
         ? {
             summary: 'the cluster refuses writes that add data, because its disks are nearly full',
             nextStep: stepForSpace(facts.running.filter(lacksSpace), facts),
@@ -231,7 +231,7 @@ export const problems = {
     rank: 370,
     meaning: 'The cluster refuses writes because an etcd client has activated an alarm.',
     find: ({ newest }) =>
-      [...new Set(newest?.alarms?.map(({ type }) => type))].map((type) => ({
+      [...new Set(newest?.alarms.map(({ type }) => type))].map((type) => ({
         servers: [],
         summary: `the cluster refuses writes because of the etcd alarm ${type}`,
         nextStep: 'find out why an administrator has activated it, then clear it with `etcdctl alarm disarm`',

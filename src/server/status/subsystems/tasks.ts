@@ -6,13 +6,14 @@ import { monitorNode } from '../../config/monitors.ts';
 import { membersOf, type Facts } from '../facts.ts';
 import { assignsVotes, isEarlierCopy, type ReplicationFields } from '../member-status.ts';
 import { only, type Fields, type Problems } from '../subsystem.ts';
+import type { AccessFields } from './access.ts';
 import type { ConfigurationFields } from './configuration.ts';
 import { hasLostData, type IntegrityFields } from './integrity.ts';
 import type { ProcessFields } from './process.ts';
 
 export interface TaskFields {
-  /** The listeners and background tasks that keep failing. Absent before version 0.5.0. */
-  readonly failures?: readonly Failure[];
+  /** The listeners and background tasks that keep failing. */
+  readonly failures: readonly Failure[];
 }
 
 /** The cause of a failure can name files, users and the addresses of clients. */
@@ -23,7 +24,12 @@ export const fields: Fields<TaskFields> = {
   failures: { read: ({ logger }) => logger.current, othersSee: withoutCauses },
 };
 
-type Status = ReplicationFields & ConfigurationFields & TaskFields & IntegrityFields & ProcessFields;
+type Status = ReplicationFields &
+  AccessFields &
+  ConfigurationFields &
+  TaskFields &
+  IntegrityFields &
+  ProcessFields;
 
 const ORDER = Object.keys(TASKS);
 
@@ -52,7 +58,7 @@ function isReplaced(peer: number | undefined, { leader }: Facts<Status>): boolea
 
 /** Whether all running servers refuse their data, although the cluster can have a leader. */
 const isOutage = ({ running }: Facts<Status>): boolean =>
-  running.every(({ failures = [] }) => failures.some(({ task }) => task === 'refusing' || task === 'role'));
+  running.every(({ failures }) => failures.some(({ task }) => task === 'refusing' || task === 'role'));
 
 /** Whether another problem names the cause, with a better next step. `own` is the member that has the failure. */
 function isExplained({ task, peer }: Failure, own: TaskFields, facts: Facts<Status>): boolean {
@@ -63,16 +69,15 @@ function isExplained({ task, peer }: Failure, own: TaskFields, facts: Facts<Stat
     case 'snapshot-send':
       return (
         other?.up !== true ||
-        ends.some(({ id, integrity }) => id === peer && integrity?.lacksSpaceToCatchUp === true)
+        ends.some(({ id, integrity }) => id === peer && integrity.lacksSpaceToCatchUp === true)
       );
     case 'snapshot-receive':
-      return ends.some(({ integrity }) => integrity?.lacksSpaceToCatchUp === true);
+      return ends.some(({ integrity }) => integrity.lacksSpaceToCatchUp === true);
     case 'peer-handshake':
       return areStrangers(ends, facts) || isReplaced(peer, facts);
     case 'peer-connection': {
       if (other?.up !== true || other.uptimeMs < RECONNECT_MS || areStrangers(ends, facts)) return true;
-      if (own.failures?.some((each) => each.task === 'peer-handshake' && each.peer === peer) === true)
-        return true;
+      if (own.failures.some((each) => each.task === 'peer-handshake' && each.peer === peer)) return true;
       // The rules for availability report a server that is cut off from the leader.
       return (
         facts.leader !== undefined &&
@@ -94,7 +99,7 @@ export const problems = {
     find: (facts) =>
       membersOf(facts)
         .flatMap(({ name, servers, row }) =>
-          (row.up ? (row.failures ?? []).filter((failure) => !isExplained(failure, row, facts)) : []).map(
+          (row.up ? row.failures.filter((failure) => !isExplained(failure, row, facts)) : []).map(
             (failure) => ({ name, servers, failure }),
           ),
         )

@@ -1,5 +1,6 @@
 /** Certificates, and the mode of TLS. */
 import { ageText } from '../../../base/age-text.ts';
+import { namesOutdatedServer } from '../../../common/outdated-servers.ts';
 import { certificateFault } from '../../../common/tls/tls-faults.ts';
 import type { Tls } from '../../../common/tls/tls.ts';
 import type { PrometheusText } from '../../metrics/prometheus-text.ts';
@@ -9,7 +10,7 @@ import type { Fields, Metrics, Problems } from '../subsystem.ts';
 import type { LegacyFields } from './legacy.ts';
 
 export interface TlsFields {
-  /** Absent without TLS, and before version 0.3.0. */
+  /** Absent without TLS. */
   readonly tls?: TlsStatus;
 }
 
@@ -22,7 +23,7 @@ export const fields: Fields<TlsFields> = {
       return { mode: tls.mode, certificates: tls.validities, ...(clients && { clients }) };
     },
     // Only administrators see the addresses of clients.
-    othersSee: ({ mode, certificates = [] }) => ({ mode, certificates }),
+    othersSee: ({ mode, certificates }) => ({ mode, certificates }),
   },
 };
 
@@ -117,7 +118,9 @@ export const problems = {
           severity: facts.running.length === 0 ? 'critical' : 'warning',
           servers,
           summary: absenceOf(servers.length > 0 ? 'server' : 'monitor', row),
-          nextStep: 'compare its certificate and cluster secret with those that this command uses',
+          nextStep: namesOutdatedServer(row.reason)
+            ? 'see docs/upgrading.md'
+            : 'compare its certificate and cluster secret with those that this command uses',
         };
       }),
   },

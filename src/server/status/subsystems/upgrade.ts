@@ -1,22 +1,21 @@
 /** The versions of the members and of the cluster. */
 import { programVersion } from '../../../common/program-version.ts';
-import { versionFor } from '../../../common/releases.ts';
 import { groupBy, membersOf, namesOf, perCluster, type Facts } from '../facts.ts';
 import type { ReplicationFields } from '../member-status.ts';
 import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 
 export interface UpgradeFields {
-  /** The kvraft version that the server runs. Absent before version 0.2.0. */
-  readonly program?: string;
-  /** The cluster version, as applied by this server (see docs/upgrading.md). Absent means 1. */
-  readonly release?: number;
+  /** The kvraft version that the server runs. */
+  readonly program: string;
+  /** The cluster version, as applied by this server (see docs/upgrading.md). It can be below 6 while the server is empty or migrates older data. */
+  readonly release: number;
   /**
    * What the cluster is waiting for before it upgrades to the newest release that this server supports. Empty
    * once it has.
    */
-  readonly upgrade?: string;
+  readonly upgrade: string;
   /** Whether records of an earlier release are still being migrated to the current format. */
-  readonly migrating?: boolean;
+  readonly migrating: boolean;
 }
 
 export const fields: Fields<UpgradeFields> = {
@@ -36,9 +35,9 @@ export const metrics: Metrics = (to, { replica }) => {
 
 type Status = ReplicationFields & UpgradeFields;
 
-/** Lists the members by the version that they run, if they run more than one. Members of release 1 report none. */
+/** Lists the members by the version that they run, if they run more than one. */
 function mixedVersions(facts: Facts<Status>): string {
-  const versions = groupBy(membersOf(facts), ({ row }) => (row.up ? [row.program ?? versionFor(1)] : []));
+  const versions = groupBy(membersOf(facts), ({ row }) => (row.up ? [row.program] : []));
   return versions.length < 2
     ? ''
     : versions.map(([version, members]) => `${version} on ${namesOf(members)}`).join('; ');

@@ -8,7 +8,7 @@ const ASK_EVERY_MS = 30;
 const ANSWER_MS_MAX = 100;
 
 /**
- * Repeats a removal request on every leader until it is done, like `kvraft remove`. Calls `onBegun` when it
+ * Repeats a removal request on every leader until it is done, like `kvraft member remove`. Calls `onBegun` when it
  * has started.
  */
 export function remove(

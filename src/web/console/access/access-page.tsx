@@ -2,11 +2,9 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useEffect } from 'preact/hooks';
 import type { Access } from '../../../api/http/access.ts';
 import { Button, Notice, type Column, type IconName } from '../../ui/index.ts';
-import { access, accessFault, isChangeable, needsUpgrade, watchAccess } from '../api/access.ts';
+import { access, accessFault, isChangeable, watchAccess } from '../api/access.ts';
 import { account } from '../api/account.ts';
-import { ownState } from '../api/cluster.ts';
-import { isReached, sentence, textOfError } from '../api/request.ts';
-import { Command } from '../shell/command.tsx';
+import { isReached, textOfError } from '../api/request.ts';
 import './access.css';
 import { closeDialog, dialog } from './change-dialog.tsx';
 
@@ -14,15 +12,13 @@ export const manages = (): boolean => account.value?.manages === true;
 
 interface AccessPageProps {
   readonly title: string;
-  /** The subject of the notice about an old cluster version. */
-  readonly what: string;
   /** The notice for users other than administrators. */
   readonly restriction: string;
   readonly children: (state: Access) => ComponentChildren;
 }
 
 /** The frame of the views of users and quotas. It loads their data, and explains why it cannot be changed. */
-export function AccessPage({ title, what, restriction, children }: AccessPageProps) {
+export function AccessPage({ title, restriction, children }: AccessPageProps) {
   useEffect(watchAccess, []);
   useEffect(() => closeDialog, []);
   const state = access.value;
@@ -30,27 +26,11 @@ export function AccessPage({ title, what, restriction, children }: AccessPagePro
   return (
     <div class="admin">
       <h1>{title}</h1>
-      <UpgradeNotice what={what} />
       {!manages() && <Notice>{restriction}</Notice>}
       {fault !== null && isReached.value && <Notice tone="bad">{textOfError(fault)}</Notice>}
       {state === null ? fault === null && <p class="quiet">Loading …</p> : children(state)}
       {dialog.value}
     </div>
-  );
-}
-
-export function UpgradeNotice({ what }: { readonly what: string }) {
-  if (!needsUpgrade.value) return null;
-  const { upgrade = '' } = ownState.value ?? {};
-  return (
-    <Notice tone="warn">
-      <strong>{what} require cluster version 2, but the cluster version is 1.</strong>{' '}
-      {upgrade !== '' && sentence(upgrade)}
-      <div class="start-hint">
-        <p>Once every server runs kvraft 0.2.0 or later, finish the upgrade:</p>
-        <Command text="kvraft upgrade --finish" />
-      </div>
-    </Notice>
   );
 }
 

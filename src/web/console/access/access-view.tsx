@@ -28,7 +28,6 @@ export function AccessView() {
   return (
     <AccessPage
       title="Access"
-      what="Users, roles and tokens"
       restriction="You are not an administrator, so you see only your own user, roles and tokens. You can change your password."
     >
       {(state) => (

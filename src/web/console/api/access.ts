@@ -2,10 +2,9 @@ import { computed, signal } from '@preact/signals';
 import { editAccess, type AccessEdit } from '../../../api/access-edits.ts';
 import type { Access, AccessChange, Role, User } from '../../../api/http/access.ts';
 import { KvraftError } from '../../../common/errors.ts';
-import { supports } from '../../../common/releases.ts';
 import { whileVisible } from '../shell/visible.ts';
 import { account, readAccount } from './account.ts';
-import { isLeaderless, ownState } from './cluster.ts';
+import { isLeaderless } from './cluster.ts';
 import { ApiError, callJson, isReached } from './request.ts';
 
 type Page = Access & { readonly next: string | null };
@@ -16,12 +15,7 @@ const POLL_INTERVAL_MS = 5_000;
 export const access = signal<Access | null>(null);
 export const accessFault = signal<ApiError | null>(null);
 
-/** True if the cluster version is too old for users, quotas and the time of the last backup. */
-export const needsUpgrade = computed(
-  () => ownState.value !== null && !supports(ownState.value.release ?? 1, 'extendedCommands'),
-);
-
-export const isChangeable = computed(() => isReached.value && !isLeaderless.value && !needsUpgrade.value);
+export const isChangeable = computed(() => isReached.value && !isLeaderless.value);
 
 /** True if one of the user's roles can manage all keys. */
 export const isAdministrator = (user: Pick<User, 'roles'>, roles: readonly Role[]): boolean =>

@@ -6,7 +6,7 @@ import { callJson, isReached, ApiError } from './request.ts';
 
 /** True if the server is up and has its data. */
 export const isHealthy = (server: ServerState | DownServer): server is ServerState =>
-  server.up && server.isEmptied !== true;
+  server.up && !server.isEmptied;
 
 const POLL_INTERVAL_MS = 2_000;
 /** The polling interval while the cluster is healthy and another view is open. */
@@ -30,7 +30,7 @@ export const ownState = computed(() => {
 const SHOWN_ID_CHARS = 8;
 
 /** The start of the cluster's ID, which distinguishes it from others. Empty until it is known. */
-export const shortClusterId = computed(() => ownState.value?.clusterId?.slice(0, SHOWN_ID_CHARS) ?? '');
+export const shortClusterId = computed(() => ownState.value?.clusterId.slice(0, SHOWN_ID_CHARS) ?? '');
 
 /** The number of Redis databases. */
 export const databaseCount = computed(() => ownState.value?.redisDatabases ?? DEFAULT_DATABASES);
@@ -55,7 +55,7 @@ export const watchCluster = (isInBackground: () => boolean): (() => void) =>
   }, readCluster);
 
 export const endpointsOf = (server: number): ServerEndpoints | null =>
-  ownState.value?.places?.find(({ id }) => id === server)?.at ?? null;
+  ownState.value?.places.find(({ id }) => id === server)?.at ?? null;
 
 /** The URL of the console with this fragment on each of the other servers. */
 export function otherConsoles(fragment: string): { readonly id: number; readonly address: string }[] {

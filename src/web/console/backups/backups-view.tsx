@@ -2,8 +2,6 @@ import type { ClusterState } from '../../../api/http/cluster.ts';
 import { shellWord } from '../../../base/shell-word.ts';
 import { spanText } from '../../ui/figures.ts';
 import { Notice } from '../../ui/index.ts';
-import { UpgradeNotice } from '../access/access-page.tsx';
-import { needsUpgrade } from '../api/access.ts';
 import { account } from '../api/account.ts';
 import { cluster, isHealthy, ownState, problems } from '../api/cluster.ts';
 import { Problems } from '../cluster/problems.tsx';
@@ -26,8 +24,7 @@ export function BackupsView() {
   return (
     <div class="admin">
       <h1>Backups</h1>
-      <UpgradeNotice what="Records of backups" />
-      {state === null ? <p class="quiet">Loading …</p> : !needsUpgrade.value && <Records state={state} />}
+      {state === null ? <p class="quiet">Loading …</p> : <Records state={state} />}
       <Problems problems={backupProblems()} />
       <Restore />
       <div class="start-hint">
@@ -83,7 +80,7 @@ function Records({ state: { servers, at } }: { readonly state: ClusterState }) {
   const {
     lastBackupAt,
     backupLagMs: lagMs = null,
-    backupRestorableAt: restorableAt,
+    backupRestorableAt: restorableAt = null,
     backupSchedule,
     backupReport: { period, verification } = {},
   } = newest ?? {};
@@ -117,9 +114,8 @@ function Records({ state: { servers, at } }: { readonly state: ClusterState }) {
 
 interface ContinuousBackupProps {
   readonly lagMs: number;
-  /** Undefined if the server is too old to report it. */
-  readonly restorableAt: number | null | undefined;
-  /** Undefined before cluster version 5. */
+  readonly restorableAt: number | null;
+  /** Undefined until the backup has reported it. */
   readonly fromMs: number | undefined;
 }
 
@@ -132,8 +128,8 @@ const ContinuousBackup = ({ lagMs, restorableAt, fromMs }: ContinuousBackupProps
     </Notice>
   ) : (
     <Notice tone={toneOf('backup-lagging')}>
-      <strong>The continuous backup is {ageText(lagMs)} behind.</strong>{' '}
-      {restorableAt !== undefined && `It has confirmed every write up to ${moment.format(restorableAt)}.`}
+      <strong>The continuous backup is {ageText(lagMs)} behind.</strong> It has confirmed every write up to{' '}
+      {moment.format(restorableAt)}.
       {fromMs !== undefined && ` It can restore any moment since ${moment.format(fromMs)}.`}
     </Notice>
   );

@@ -31,7 +31,7 @@ function summary({ leaderId, servers }: ClusterState): string {
 
 function StateBadge({ server, leaderId }: { readonly server: Server; readonly leaderId: number | null }) {
   if (!server.up) return <Badge tone="bad">Down</Badge>;
-  if (server.isEmptied === true) return <Badge tone="bad">Data lost</Badge>;
+  if (server.isEmptied) return <Badge tone="bad">Data lost</Badge>;
   const worst = problems.value.find(
     ({ severity, servers }) => severity !== 'notice' && servers.includes(server.id),
   );
@@ -86,7 +86,7 @@ const columns = (leaderId: number | null): readonly Column<Server>[] => [
     title: 'Free disk',
     isNumber: true,
     isMinor: true,
-    cell: ofUp(({ diskFreeBytes }) => (diskFreeBytes == null ? '–' : bytesText(diskFreeBytes))),
+    cell: ofUp(({ diskFreeBytes }) => (diskFreeBytes === null ? '–' : bytesText(diskFreeBytes))),
   },
   { title: 'Memory', isNumber: true, isMinor: true, cell: ofUp(({ rssBytes }) => bytesText(rssBytes)) },
   {
@@ -96,7 +96,7 @@ const columns = (leaderId: number | null): readonly Column<Server>[] => [
     cell: ofUp(({ connections }) => countText(connections)),
   },
   { title: 'Uptime', isNumber: true, isMinor: true, cell: ofUp(({ uptimeMs }) => spanText(uptimeMs)) },
-  { title: 'Version', isNumber: true, isMinor: true, cell: ofUp(({ program = 'before 0.2.0' }) => program) },
+  { title: 'Version', isNumber: true, isMinor: true, cell: ofUp(({ program }) => program) },
 ];
 
 export function ClusterView() {
@@ -140,7 +140,7 @@ export function ClusterView() {
         current={chosen?.id ?? null}
         empty="No servers."
       />
-      <Expected servers={state.expected ?? []} onChangeRequest={setPendingChange} />
+      <Expected servers={state.expected} onChangeRequest={setPendingChange} />
       {chosen !== undefined && (
         <ServerDetails server={chosen} leaderId={state.leaderId} onChangeRequest={setPendingChange} />
       )}
@@ -225,7 +225,7 @@ function ServerDetails({ server, leaderId, onChangeRequest }: ServerDetailsProps
         ))}
       </dl>
       {!server.up && <StartHint ids={[id]} />}
-      {server.up && server.isEmptied === true && <RebuildHint id={id} />}
+      {server.up && server.isEmptied && <RebuildHint id={id} />}
       {account.value?.manages === true && (
         <div class="server-actions">
           {!isLeader && isHealthy(server) && (

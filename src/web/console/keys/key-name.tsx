@@ -56,7 +56,7 @@ interface DatabaseSelectProps {
 }
 
 const hasRedisPort = (): boolean =>
-  ownState.value?.places?.some(({ at }) => at?.clients.some((port) => port.startsWith('redis:'))) === true;
+  ownState.value?.places.some(({ at }) => at?.clients.some((port) => port.startsWith('redis:'))) === true;
 
 /** A cluster that does not serve Redis clients needs no such choice. */
 export const DatabaseSelect = ({ database, none = 'No database', onChange }: DatabaseSelectProps) =>

@@ -4,7 +4,6 @@ import type { Quota } from '../../../api/http/access.ts';
 import { historyParts } from '../../../api/transfer/history.ts';
 import { Notice } from '../../ui/index.ts';
 import { Prefix } from '../access/inputs.tsx';
-import { needsUpgrade } from '../api/access.ts';
 import { keyStoreOf } from '../api/key-store.ts';
 import { escapedOf, rawOf } from './key-text.ts';
 
@@ -32,8 +31,6 @@ interface UndoPromiseProps {
 
 /** Says whether a deletion can be undone. */
 export function UndoPromise({ quotas, prefix, isKey = false, children }: UndoPromiseProps) {
-  if (needsUpgrade.value)
-    return <Notice tone="warn">This is permanent, because cluster version 1 keeps no history.</Notice>;
   if (quotas === undefined) return null;
   if (quotas === null)
     return <Notice tone="warn">This may be permanent: the settings of the history could not be read.</Notice>;

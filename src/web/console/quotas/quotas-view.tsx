@@ -82,7 +82,6 @@ const actions = actionsColumn<Quota>((quota) => (
 export const QuotasView = () => (
   <AccessPage
     title="Quotas"
-    what="Quotas"
     restriction="You are not an administrator, so you see only the quotas on keys that you can read, and cannot change them."
   >
     {({ quotas, isOn }) => (

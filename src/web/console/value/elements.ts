@@ -1,8 +1,6 @@
 /** How the console shows and changes the elements of each type of Redis collection. */
 import { toJson, type CollectionType } from '../../../api/collections/commands.ts';
 import { pairsOf, type Row } from '../../../api/collections/read.ts';
-import { supports } from '../../../common/releases.ts';
-import { ownState } from '../api/cluster.ts';
 import { escapedOf, textOfKey } from '../keys/key-text.ts';
 import type { Condition, ElementWrite } from './element-write.ts';
 import { isJson, layOut, type JsonToken } from './kinds.ts';
@@ -78,11 +76,7 @@ export const kinds: Readonly<Record<CollectionType, Kind>> = {
         return { conditions: [sameValue], commands: [['HSETEX', key, 'KEEPTTL', 'FIELDS', '1', ...row]] };
       // HSET would remove an expiry time that the field has got meanwhile.
       const lasting = unchanged(['HPEXPIRETIME', key, 'FIELDS', '1', field], -1);
-      const canExpire = supports(ownState.value?.release ?? 1, 'fieldExpiry');
-      return {
-        conditions: canExpire ? [sameValue, lasting] : [sameValue],
-        commands: [['HSET', key, ...row]],
-      };
+      return { conditions: [sameValue, lasting], commands: [['HSET', key, ...row]] };
     },
     remove: removeBy('HDEL'),
   },

@@ -7,7 +7,7 @@ import type { HealthStatus } from '#dist/replication/replica/fitness/health.js';
 import { halfRestored } from '#dist/state/backup/restore.js';
 import type { OpenPort } from '#dist/server/security/reach.js';
 import type { ConfiguredSettings } from '#dist/server/status/configured-settings.js';
-import type { MemberRow, MonitorStatus } from '#dist/server/status/member-status.js';
+import type { MemberRow, MonitorStatus, TlsStatus } from '#dist/server/status/member-status.js';
 import type { IntegrityStatus } from '#dist/server/status/parts.js';
 import { type Observation, type ServerStatus } from '#dist/server/status/status.js';
 import { findProblems } from '#dist/server/problems/problems.js';
@@ -23,12 +23,29 @@ function rowOf<Status>(id: number, change: Change<Status>, healthy: object): Mem
   if (change === 'silent') return { id, up: false, reason: 'timed out' };
   if (change === 'expired') return { id, up: false, reason: certificateFault('CERT_HAS_EXPIRED') };
   if (change === 'refused') return { id, up: false, refused: true, reason: 'wrong secret' };
-  const common = { term: 3, leaderId: 0, commitIndex: 50_000, clusterId: 'c', waiting: '', program: '0.4.0' };
-  return { id, up: true, ...common, ...healthy, ...change };
+  const common = { term: 3, leaderId: 0, commitIndex: 50_000, clusterId: 'c', waiting: '' };
+  const versions = { program: '0.7.0', release: 7, upgrade: '' };
+  return { id, up: true, ...common, ...versions, failures: [], clones: [], ...healthy, ...change };
 }
 
 export function cluster(...changes: Change[]): Observation {
-  const healthy = { lastApplied: 50_000, voters: changes.map((_, id) => id), learners: [], refusal: '' };
+  const ids = changes.map((_, id) => id);
+  const healthy: Partial<ServerStatus> = {
+    ...{
+      lastApplied: 50_000,
+      voters: ids,
+      learners: [],
+      connectedServers: ids,
+      refusal: '',
+      migrating: false,
+    },
+    ...{ places: [], arePlacesReplicated: false, differences: [], configuredSettings: {}, closed: '' },
+    ...{ lastBackupAt: null, backupLagMs: null, backupSchedule: null, clockSkewMs: null, failedLogins: [] },
+    ...{ diskFreeBytes: null, diskSpace: 'ample', refusesNewData: false, alarms: [], nearlyUsedQuotas: [] },
+    ...{ lowResources: [], recentRefusals: [], importedDatabases: [], redisDatabases: 16 },
+    ...health({}),
+    ...integrity({}),
+  };
   const servers = changes.map((change, id) => rowOf(id, change, healthy));
   return { engine: 'raft', servers, monitors: [], nowMs: NOW, optionsText: '' };
 }
@@ -60,10 +77,7 @@ export const integrity = (change: Partial<IntegrityStatus>): { integrity: Integr
   },
 });
 
-export const configured = (configuredSettings: ConfiguredSettings, release = 5): Change => ({
-  configuredSettings,
-  release,
-});
+export const configured = (configuredSettings: ConfiguredSettings): Change => ({ configuredSettings });
 
 export const stopped = {
   lastApplied: 49_999,
@@ -118,7 +132,7 @@ export const open = (kind: OpenPort['kind'], ...ports: number[]): Change => ({
   openPorts: ports.map((port) => ({ kind, port })),
 });
 
-export const mode = (mode: TlsMode): { tls: { mode: TlsMode } } => ({ tls: { mode } });
+export const mode = (mode: TlsMode): { tls: TlsStatus } => ({ tls: { mode, certificates: [] } });
 export const legacy = (isAdmitted: boolean, ...clients: object[]): Change => {
   const client = {
     address: '10.0.0.5',

@@ -1,6 +1,5 @@
 /** Lists and changes alarms. The state machine enforces them (`state/cluster/alarms.ts`). */
 import { capacityError, type Alarm } from '../../../../api/access-change.ts';
-import { supports } from '../../../../common/releases.ts';
 import type { WriteResult } from '../../../service/kv-service.ts';
 import { memberIdOf, type EtcdBackend, type EtcdStatus } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
@@ -14,7 +13,7 @@ type Request = ValueOf<typeof AlarmRequest>;
 export function alarmsOf(
   status: Pick<EtcdStatus, 'id' | 'refusal' | 'refusesNewData' | 'alarms'>,
 ): readonly Alarm[] {
-  const { id, refusesNewData = false, alarms = [] } = status;
+  const { id, refusesNewData, alarms } = status;
   if (status.refusal === '' && !refusesNewData) return alarms;
   const own: Alarm = { type: 'NOSPACE', member: memberIdOf(id) };
   return [own, ...alarms.filter(({ type, member }) => type !== own.type || member !== own.member)];
@@ -42,8 +41,7 @@ export async function changeAlarm(backend: EtcdBackend, request: Request, call: 
   const on = request.action === 'ACTIVATE';
   await backend.cluster.authorize('alarm', call);
   const isExact = member < Number.MAX_SAFE_INTEGER;
-  const canBeActive = isExact && supports(backend.service.store.release, 'alarms');
-  if (type === 'NONE' || (!on && !canBeActive)) return [];
+  if (type === 'NONE' || (!on && !isExact)) return [];
   if (!isExact) throw refusal('memberNotFound');
   const change = { action: 'set-alarm', type, member, on } as const;
   const { status } = await new Promise<WriteResult>((resolve, fail) =>

@@ -143,7 +143,6 @@ test('root enables and disables authentication', async (t) => {
 
 test('a lagging server uses a read barrier before it reports that authentication is disabled', async (t) => {
   const store = new GuardedStore(nodeClock);
-  store.machine.upgrade(2, 1_000);
   const { text: token } = store.addToken('ada');
   const client = await open(t, store);
   const requests = [
@@ -167,7 +166,6 @@ test('a lagging server uses a read barrier before it reports that authentication
 
 test('a token is valid until the password changes, and repeated logins get the same one', async (t) => {
   const store = new GuardedStore(nodeClock);
-  store.machine.upgrade(2, 1_000);
   const client = await open(t, store);
   const login = { name: 'app', password: 'pässword' };
   await assert.rejects(
@@ -201,7 +199,6 @@ test('a token is valid until the password changes, and repeated logins get the s
 
 async function openGuarded(t: TestContext) {
   const store = new GuardedStore(nodeClock);
-  store.machine.upgrade(2, 1_000);
   const client = await open(t, store);
   const logIn = async (password: string): Promise<string> =>
     (await client.ask(AUTH, 'Authenticate', { name: 'app', password })).token;

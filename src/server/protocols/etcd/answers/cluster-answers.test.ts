@@ -99,7 +99,7 @@ test("an invalid membership change is refused with etcd's error text", async (t)
 });
 
 test('the status reports the leader, the log indexes and a full disk', async (t) => {
-  const { client, cluster } = await open(t, openStore(3));
+  const { client, cluster } = await open(t);
   const { header, version, ...status } = await client.ask(MAINTENANCE, 'Status', {});
   assert.match(version, /^3\.5\.\d+$/);
   assert.equal(header?.member_id, 1);
@@ -117,8 +117,6 @@ test('the status reports the leader, the log indexes and a full disk', async (t)
   assert.deepEqual((await client.ask(MAINTENANCE, 'Alarm', {})).alarms, [{ memberID: 1, alarm: 'NOSPACE' }]);
   const alarm = { memberID: 1, alarm: 'NOSPACE' } as const;
   assert.deepEqual((await client.ask(MAINTENANCE, 'Alarm', { ...alarm, action: 'DEACTIVATE' })).alarms, []);
-  // This cluster's version is too old for activated alarms.
-  await assert.rejects(client.ask(MAINTENANCE, 'Alarm', { ...alarm, action: 'ACTIVATE' }), /not capable/);
 });
 
 test('HashKV depends on the contents of the keys', async (t) => {

@@ -1,6 +1,5 @@
 import { atOnce, type Steps } from '../../../../base/steps.ts';
 import type { KvraftError } from '../../../../common/errors.ts';
-import { supports } from '../../../../common/releases.ts';
 import { onlyKeyOf, type TransactionRequest, type TransactionResult } from '../../../../api/transaction.ts';
 import type { ReadView, WriteOp, WriteResult } from '../../../service/kv-service.ts';
 import type { Answers, Call } from '../calls.ts';
@@ -54,9 +53,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
     respond: (result: TransactionResult, version: number) => Steps<NoInfer<Draft<Response>>>,
     earlierError?: (held: boolean) => EtcdError | KvraftError | null | undefined,
   ): void => {
-    const transaction: TransactionRequest = supports(store.release, 'omittedLargeValues')
-      ? { ...steps, omitsLarge: true }
-      : steps;
+    const transaction: TransactionRequest = { ...steps, omitsLarge: true };
     carryOut({ op: 'transaction', transaction }, call, ({ status, version, outcome }) => {
       if (status === 'not-found') return call.fail(refusal('keyNotFound'));
       if (outcome === undefined)
@@ -246,7 +243,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
     ),
 
     DeleteRange: guarded((request, call) => {
-      const step = deleteOf(request, store);
+      const step = deleteOf(request);
       const key = onlyKeyOf(step.range);
       if (key !== null && !step.withPrevious) {
         return carryOut({ op: 'delete', key, version: 0 }, call, ({ status, version }) =>

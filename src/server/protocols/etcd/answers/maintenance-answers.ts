@@ -31,7 +31,7 @@ export function maintenanceAnswers(backend: EtcdBackend): Answers<'etcdserverpb.
 
     Status: asyncMethod(async (_request, call) => {
       const status = await cluster.status(call);
-      const { leaderId, bytesOnDisk, bytesInUse, refusal, diskFreeBytes = null } = status;
+      const { leaderId, bytesOnDisk, bytesInUse, refusal, diskFreeBytes } = status;
       const { etcdRequestBytesMax } = store.settings;
       return {
         header: header(),

@@ -12,7 +12,6 @@ const MAINTENANCE = 'etcdserverpb.Maintenance';
 for (const isRevoked of [false, true]) {
   test(`a snapshot ${isRevoked ? 'stops when its token is removed' : 'completes with a valid token'}`, async (t) => {
     const store = new GuardedStore(nodeClock);
-    store.machine.upgrade(2, 1_000);
     const token = store.addToken('ada');
     const backend = backendOf(store);
     store.holdState = (_stale, _deadlineMs, done) => {

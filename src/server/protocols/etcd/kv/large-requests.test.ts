@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { bytes, run, set, type Opened } from '#test/support/state/kv.js';
+import { bytes, run, set } from '#test/support/state/kv.js';
 import type { SetOp } from '../../../../api/ops.ts';
 import { RANGE_TOMBSTONES_MAX } from '../../../../state/keys/range-tombstones.ts';
 import { boundsOf, KvBench, textOf } from '#test/support/server/protocols/etcd/kv/kv-bench.js';
@@ -96,22 +96,6 @@ test('no response interrupts the fragments of a revision', () => {
   );
 });
 
-test('a watch gets each key of a lease that ended before release 3 once', () => {
-  const bench = new KvBench({ eagerKeysMax: 2, expiredKeysMax: 2 }, 2);
-  const leases = [grant(bench), grant(bench), grant(bench)];
-  for (const lease of leases) fill(bench, 5, { lease }, `k/${lease}/`);
-  const { responses } = bench.watch(K);
-  const revoke = (): unknown => bench.write({ op: 'lease-revoke', lease: leases.pop() ?? 0 });
-  revoke();
-  bench.upgrade(3);
-  revoke();
-  finishRemoval(bench);
-  revoke();
-  finishRemoval(bench);
-  const keys = responses.flatMap(({ events }) => events.map(({ kv }) => textOf(kv?.key)));
-  assert.deepEqual([keys.length, new Set(keys).size, responses.at(-1)?.events.length], [15, 15, 5]);
-});
-
 test('transactions return more than a reply in the log can hold, and replace more than the rewrite budget', () => {
   const bench = new KvBench({ sessionReplyBytesMax: 8_000, rewrittenBytesMax: 8_000 });
   const value = bytes('x'.repeat(5_000));
@@ -171,7 +155,7 @@ test('a missing lease or revision fails a transaction only in the branch that it
 });
 
 test('a range that exceeds the memory for responses fails, unless a limit or a filter makes it small', () => {
-  const bench = new KvBench({}, 3, new MemoryAccount(600_000));
+  const bench = new KvBench({}, new MemoryAccount(600_000));
   fill(bench, 3_000);
   assert.throws(() => bench.ask('Range', K), /^Error: kvraft: the response needs more than 400000 bytes/);
   const { kvs, more } = bench.ask('Range', { ...K, limit: 31, sort_target: 'VALUE', sort_order: 'DESCEND' });
@@ -239,19 +223,12 @@ test('the first revision can be read and watched until a compaction', () => {
   assert.deepEqual([bench.ask('Range', { ...K, revision: 2 }).count, isWatched()], [1, false]);
 });
 
-test('the first write of a new history gets its large results', () => {
-  const beginnings = {
-    'as after a restore': ({ machine }: Opened) =>
-      run(machine, { command: 'raise-versions', above: 2 ** 40 }, 1_000),
-    'after an upgrade': ({ machine }: Opened) => [2, 3].forEach((release) => machine.upgrade(release, 1_000)),
-  };
-  for (const [name, begin] of Object.entries(beginnings)) {
-    const bench = new KvBench({}, name === 'after an upgrade' ? 1 : 3);
-    fill(bench, 3_000);
-    bench.onBoth(begin);
-    const { deleted, prev_kvs } = bench.ask('DeleteRange', { ...K, prev_kv: true });
-    assert.deepEqual([deleted, prev_kvs.length], [3_000, 3_000], name);
-  }
+test('the first write after a restore gets its large results', () => {
+  const bench = new KvBench();
+  fill(bench, 3_000);
+  bench.onBoth(({ machine }) => run(machine, { command: 'raise-versions', above: 2 ** 40 }, 1_000));
+  const { deleted, prev_kvs } = bench.ask('DeleteRange', { ...K, prev_kv: true });
+  assert.deepEqual([deleted, prev_kvs.length], [3_000, 3_000]);
 });
 
 test('a compaction does not fail the requests that are being answered', () => {

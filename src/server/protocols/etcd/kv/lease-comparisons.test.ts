@@ -46,11 +46,3 @@ test('a nested comparison sees a lease that was granted again with the same id a
   const { responses } = bench.ask('Txn', { success: [{ request_txn: inner }] });
   assert.equal(responses[0]?.response_txn?.succeeded, true);
 });
-
-test('a lease comparison works at cluster version 2', () => {
-  const bench = new KvBench({}, 2);
-  bench.write(set('a', '', { lease: grant(bench, 77n) }));
-  const holds = (lease: bigint): boolean =>
-    bench.ask('Txn', { compare: [{ key, target: 'LEASE', lease }], success: write }).succeeded;
-  assert.deepEqual([77n, 1n, 0n].map(holds), [true, false, false]);
-});

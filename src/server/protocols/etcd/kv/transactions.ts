@@ -1,7 +1,6 @@
 /** Converts etcd requests to store transactions, and their results to etcd responses. */
 import type { Steps } from '../../../../base/steps.ts';
 import { KvraftError } from '../../../../common/errors.ts';
-import { supports } from '../../../../common/releases.ts';
 import type {
   Comparison,
   Selection,
@@ -27,9 +26,6 @@ import type {
 import { keyToPut, rangeOf } from './key-ranges.ts';
 import { keyValueOf, keyValuesOf, leaseOf, type LeaseNames } from './key-values.ts';
 
-/** What the conversion of a request needs to know about the store. */
-type Store = LeaseNames & { readonly release: number };
-
 const sortedBy = {
   KEY: 'key',
   VERSION: 'changes',
@@ -41,12 +37,12 @@ const sortedBy = {
 /** Converts a revision bound to a version bound. 0 means unbounded. */
 const bound = (revision: number): number => (revision <= 0 ? 0 : versionOf(revision));
 
-export function selectionOf(request: ValueOf<typeof RangeRequest>, release?: number): Selection {
+export function selectionOf(request: ValueOf<typeof RangeRequest>): Selection {
   if (request.key.length === 0) throw refusal('emptyKey');
   // The first key of a store has revision 2, so a lower maximum matches nothing.
   const isNone = [request.max_mod_revision, request.max_create_revision].some((max) => max !== 0 && max < 2);
   return {
-    range: rangeOf(request, release),
+    range: rangeOf(request),
     limit: Math.max(0, request.limit),
     sortedBy: sortedBy[request.sort_target],
     isDescending: request.sort_order === 'DESCEND',
@@ -61,9 +57,9 @@ export function selectionOf(request: ValueOf<typeof RangeRequest>, release?: num
 
 export function putOf(
   request: ValueOf<typeof PutRequest>,
-  store: Store,
+  store: LeaseNames,
 ): Extract<TransactionStep, { step: 'put' }> {
-  const key = keyToPut(request.key, store.release);
+  const key = keyToPut(request.key);
   if (request.ignore_value && request.value.length > 0) throw refusal('valueProvided');
   if (request.ignore_lease && request.lease !== 0n) throw refusal('leaseProvided');
   return {
@@ -77,17 +73,16 @@ export function putOf(
 
 export function deleteOf(
   request: ValueOf<typeof DeleteRangeRequest>,
-  store: Store,
 ): Extract<TransactionStep, { step: 'delete' }> {
   if (request.key.length === 0) throw refusal('emptyKey');
-  return { step: 'delete', range: rangeOf(request, store.release), withPrevious: request.prev_kv };
+  return { step: 'delete', range: rangeOf(request), withPrevious: request.prev_kv };
 }
 
 export const transactionOf = (
   { compare, success, failure }: TxnRequest,
-  store: Store,
+  store: LeaseNames,
 ): TransactionRequest => ({
-  conditions: compare.map((one) => comparisonOf(one, store)),
+  conditions: compare.map(comparisonOf),
   ifHeld: success.map((op) => stepOf(op, store)),
   otherwise: failure.map((op) => stepOf(op, store)),
 });
@@ -104,9 +99,9 @@ export function* leasesIn({ compare, success, failure }: TxnRequest): Generator<
 
 const relation = { EQUAL: 'equal', GREATER: 'greater', LESS: 'less', NOT_EQUAL: 'not-equal' } as const;
 
-function comparisonOf(compare: ValueOf<typeof Compare>, store: Store): Comparison {
+function comparisonOf(compare: ValueOf<typeof Compare>): Comparison {
   if (compare.key.length === 0) throw refusal('emptyKey');
-  const range = rangeOf(compare, store.release);
+  const range = rangeOf(compare);
   const holds = relation[compare.result];
   switch (compare.target) {
     case 'VERSION':
@@ -118,14 +113,7 @@ function comparisonOf(compare: ValueOf<typeof Compare>, store: Store): Compariso
     case 'VALUE':
       return { range, by: 'value', relation: holds, operand: compare.value };
     case 'LEASE':
-      return {
-        range,
-        by: 'lease',
-        relation: holds,
-        operand: supports(store.release, 'leaseNameComparisons')
-          ? compare.lease
-          : leaseIn(store, compare.lease),
-      };
+      return { range, by: 'lease', relation: holds, operand: compare.lease };
   }
 }
 
@@ -133,7 +121,7 @@ function comparisonOf(compare: ValueOf<typeof Compare>, store: Store): Compariso
 const NEVER = Number.MAX_SAFE_INTEGER;
 
 /** A lease that does not exist is an error only for a put that runs, so the state machine decides. */
-const leaseIn = (store: Store, id: bigint): number => (id === 0n ? 0 : leaseOf(store, id) || NEVER);
+const leaseIn = (store: LeaseNames, id: bigint): number => (id === 0n ? 0 : leaseOf(store, id) || NEVER);
 
 /** Converts a numeric comparison. Both etcd and kvraft use 0 for a missing key; other numbers go through `convert`. */
 function compareTo(
@@ -151,16 +139,16 @@ function compareTo(
   return { relation: isTrue ? 'not-equal' : 'equal', operand: NEVER };
 }
 
-function stepOf(op: RequestOp, store: Store): TransactionStep {
+function stepOf(op: RequestOp, store: LeaseNames): TransactionStep {
   if (op.request_range !== undefined) {
-    const selection = selectionOf(op.request_range, store.release);
+    const selection = selectionOf(op.request_range);
     if (op.request_range.revision <= 0) return { step: 'get', selection };
     // No command reads the history, so an empty range stands in for one at an earlier revision.
     const { start } = selection.range;
     return { step: 'get', selection: { ...selection, range: { start, end: start }, what: 'count' } };
   }
   if (op.request_put !== undefined) return putOf(op.request_put, store);
-  if (op.request_delete_range !== undefined) return deleteOf(op.request_delete_range, store);
+  if (op.request_delete_range !== undefined) return deleteOf(op.request_delete_range);
   if (op.request_txn !== undefined)
     return { step: 'transaction', transaction: transactionOf(op.request_txn, store) };
   throw refusal('keyNotFound');

@@ -61,7 +61,18 @@ export class LoneMember implements EtcdCluster {
   async status(): Promise<EtcdStatus> {
     const { refusal, places, removed } = this;
     const indexes = { term: 2, commitIndex: 7, lastApplied: 7, bytesOnDisk: 4_096, bytesInUse: 1_024 };
-    return { id: 0, leaderId: 0, ...indexes, refusal, places, removed, learners: [] };
+    return {
+      id: 0,
+      leaderId: 0,
+      ...indexes,
+      refusal,
+      places,
+      removed,
+      learners: [],
+      refusesNewData: false,
+      diskFreeBytes: null,
+      alarms: [],
+    };
   }
 
   /** Allows everything. Permissions are tested against a real server, in test/process/access/admin-requests.slow.test.ts. */
@@ -78,9 +89,8 @@ export class LoneMember implements EtcdCluster {
   }
 }
 
-export function openStore(release?: number): GuardedStore {
-  const store = new GuardedStore(nodeClock, {}, release);
-  store.machine.upgrade(2, 1_000);
+export function openStore(): GuardedStore {
+  const store = new GuardedStore(nodeClock);
   store.change({ action: 'switch', on: false });
   return store;
 }

@@ -22,6 +22,7 @@ import {
   WatchResponse,
 } from '#dist/server/protocols/etcd/wire/messages/watch.js';
 import { MemoryAccount } from '#dist/common/memory-account.js';
+import { RELEASE } from '#dist/common/releases.js';
 import { requestSettings } from '#dist/server/service/effective-settings.js';
 
 type Kv = Services['etcdserverpb.KV'];
@@ -51,13 +52,13 @@ export class KvBench {
   readonly #kv: ReturnType<typeof kvAnswers>;
   #twin: Opened;
 
-  constructor(options: Partial<KvOptions> = {}, release = 3, memory = new MemoryAccount()) {
+  constructor(options: Partial<KvOptions> = {}, memory = new MemoryAccount()) {
     const { clock } = this;
     this.#options = options;
     this.memory = memory;
     this.opened = open(options);
     this.#twin = open(options);
-    this.upgrade(release);
+    this.onBoth(({ machine }) => machine.upgrade(RELEASE, this.stampMs));
     this.service = new TestService(
       clock,
       this.opened.machine,
@@ -90,10 +91,6 @@ export class KvBench {
 
   get revision(): number {
     return revisionOf(this.opened.machine.version);
-  }
-
-  upgrade(release: number): void {
-    this.onBoth(({ machine }) => machine.upgrade(release, this.stampMs));
   }
 
   /** Changes both state machines directly. */
