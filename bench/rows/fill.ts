@@ -61,8 +61,7 @@ async function fillHistory(system: Kvraft): Promise<void> {
     try {
       await client.get(key, { at: version });
     } catch (error) {
-      // A build without a history does not support the read.
-      if (error instanceof KvraftError && ['COMPACTED', 'UNSUPPORTED_VERSION'].includes(error.code)) return;
+      if (error instanceof KvraftError && error.code === 'COMPACTED') return;
       throw error;
     }
   }
