@@ -4,7 +4,7 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { nodeClock } from '../base/node-clock.ts';
 import { createPrng } from '../base/prng.ts';
-import { encodeRefusal, encodeWelcome } from '../api/rpc/rpc-handshake.ts';
+import { allFeatures, encodeRefusal, encodeWelcome } from '../api/rpc/rpc-handshake.ts';
 import { AddressRotation } from './address-rotation.ts';
 import { openClient } from './open-client.ts';
 import { tcpDial } from './tcp-dial.ts';
@@ -15,7 +15,7 @@ const hosts = ['127.0.0.1', '127.0.0.2', '127.0.0.3'];
 const answer = hosts.map((address) => ({ address, family: 4 }));
 
 const welcome = encodeWelcome({
-  features: 0,
+  features: allFeatures,
   clusterId: 'a'.repeat(32),
   serverId: 0,
   leaderId: 0,

@@ -91,12 +91,8 @@ test('a request that the server is too old for fails with UNSUPPORTED_VERSION', 
   }
 });
 
-test('the link logs in before it is ready, if the server supports login', async () => {
+test('the link logs in before it is ready', async () => {
   const token = { token: 'kvraft_1_x' };
-  const old = new Opened((done) => done(token));
-  old.stream?.received(welcome(0));
-  assert.deepEqual(old.events, ['welcome']);
-
   const { stream, events, written } = new Opened((done) => done(token));
   stream?.received(welcome(allFeatures));
   await setImmediate();

@@ -15,7 +15,6 @@ import { OUTDATED_SERVER } from '../common/outdated-servers.ts';
 import { tlsFault } from '../common/tls/tls-faults.ts';
 import {
   allClientFeatures,
-  allFeatures,
   decodeAnswer,
   encodeHello,
   SHUT_OUT,
@@ -63,8 +62,8 @@ export interface LinkOptions {
   readonly handler: LinkHandler;
 }
 
-/** The features of every server that this client supports. */
-const REQUIRED_FEATURES = allFeatures & ~feature.replacingRestores;
+/** The features of release 6, which are the bits below the first one of release 7. */
+const REQUIRED_FEATURES = feature.replacingRestores - 1;
 
 const knownCodes: ReadonlySet<string> = new Set(errorCodes);
 

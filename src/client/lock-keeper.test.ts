@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Clock } from '../base/clock.ts';
-import { KvraftError } from '../common/errors.ts';
+import type { KvraftError } from '../common/errors.ts';
 import type { ClientCore } from './core.ts';
 import { FakeCluster } from '#test/support/client/fake-cluster.js';
 import { LockKeeper } from './lock-keeper.ts';

@@ -29,7 +29,7 @@ export function endError(code: EndCode, unknown: boolean, cause: unknown): Kvraf
     TIMEOUT: 'the call timed out',
     CLOSED: 'the client was closed',
     WRONG_CLUSTER: 'the cluster has been replaced, for example by a restore, so create a new client',
-    UNSUPPORTED_VERSION: 'the servers no longer support this client version',
+    UNSUPPORTED_VERSION: 'the versions of the servers and of this client are incompatible',
     UNAUTHENTICATED: 'the servers rejected the credentials',
   };
   const why = cause instanceof KvraftError ? ` (${cause.message})` : '';

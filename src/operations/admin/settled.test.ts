@@ -2,16 +2,16 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KvraftError } from '../../common/errors.ts';
 import type { Observation } from '../../server/status/status.ts';
+import { serverStatus } from '#test/support/server/problems/observations.js';
 import { waitUntilSettled } from './settled.ts';
 
 /** A cluster without problems, in which server 1 has applied the log up to `lastApplied`. */
 function observation(commitIndex: number, lastApplied: number, status: object = {}): Observation {
-  const common = { up: true, term: 1, leaderId: 0, clusterId: 'c', waiting: '', refusal: '', commitIndex };
+  const common = { up: true, term: 1, leaderId: 0, commitIndex };
   const servers = [commitIndex, lastApplied].map((applied, id) => ({
-    id,
+    ...serverStatus(id),
     lastApplied: applied,
     voters: [0, 1],
-    learners: [],
     ...common,
     ...status,
   }));

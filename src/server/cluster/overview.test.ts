@@ -1,15 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { health, serverStatus } from '#test/support/server/problems/observations.js';
 import { NO_PERMISSIONS } from '../../state/access/permissions.ts';
 import type { ServerStatus } from '../status/status.ts';
 import { readOverview, visibleOverview, type Overview } from './overview.ts';
 
 const status = (id: number, more: Partial<ServerStatus> = {}): ServerStatus =>
-  ({
-    ...{ id, role: 'follower', term: 3, leaderId: 2, commitIndex: 100, lastApplied: 100 },
-    ...{ clusterId: 'c', voters: [0, 1, 2], learners: [], refusal: '', waiting: '' },
+  serverStatus(id, {
+    role: 'follower',
+    leaderId: 2,
+    commitIndex: 100,
+    lastApplied: 100,
+    voters: [0, 1, 2],
     ...more,
-  }) as ServerStatus;
+  });
 
 /** The status of a server with an empty data directory, which knows only its own configuration. */
 const emptied = (id: number): ServerStatus =>
@@ -46,7 +50,7 @@ test('a running server that has lost its data counts as failed', async () => {
   assert.match(alone.bears, /^1 of 3 voters is up, but a quorum needs 2: /);
   assert.match(alone.servers[2]?.waiting ?? '', /2 of 3 voters must be running, but only 1 is$/);
   assert.deepEqual(
-    visibleOverview(alone, { enforcedPermissions: null }).problems?.map(({ code }) => code),
+    visibleOverview(alone, { enforcedPermissions: null }).problems.map(({ code }) => code),
     ['no-quorum', 'server-without-data', 'server-down'],
   );
 });
@@ -66,8 +70,8 @@ test('the overview names a leader that only the responding server cannot reach',
 });
 
 test('a server is catching up if it is behind by seconds, however many entries that is', async () => {
-  const health = { followers: [{ id: 1, lagMs: 9_000, condition: 'lagging' }] } as never;
-  const leader = status(2, { commitIndex: 50_000, lastApplied: 50_000, health });
+  const lagging = health({ followers: [{ id: 1, lagMs: 9_000, condition: 'lagging' }] });
+  const leader = status(2, { commitIndex: 50_000, lastApplied: 50_000, ...lagging });
   const { servers } = await overviewOf(leader, [status(0), status(1, { lastApplied: 49_999 })]);
   assert.deepEqual(
     servers.map(({ waiting }) => waiting),
@@ -76,9 +80,14 @@ test('a server is catching up if it is behind by seconds, however many entries t
 });
 
 test('the problems of monitors are included, with their causes only for administrators', async () => {
-  const monitor = { id: 0, failures: [{ task: 'tls-files', cause: '/etc/key', count: 1 }] };
+  const monitor = {
+    id: 0,
+    program: '0.7.0',
+    clones: [],
+    failures: [{ task: 'tls-files', cause: '/etc/key', count: 1 }],
+  };
   const overview = await overviewOf(status(2), [status(0), status(1)], [monitor, null]);
-  const { problems = [] } = visibleOverview(overview, { enforcedPermissions: null });
+  const { problems } = visibleOverview(overview, { enforcedPermissions: null });
   assert.deepEqual(
     problems.map(({ code }) => code),
     ['task-failing', 'monitor-down'],
@@ -91,8 +100,8 @@ test('the problems of monitors are included, with their causes only for administ
 });
 
 test('each server has the lag that the leader measures', async () => {
-  const health = { followers: [{ id: 0, lagMs: 9_000, condition: 'lagging' }] };
-  const { servers } = await overviewOf(status(2, { health } as object), [status(0), status(1)]);
+  const lagging = health({ followers: [{ id: 0, lagMs: 9_000, condition: 'lagging' }] });
+  const { servers } = await overviewOf(status(2, lagging), [status(0), status(1)]);
   assert.deepEqual(
     servers.map(({ lagMs }) => lagMs),
     [9_000, null, 0],

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { ManualClock, startServer } from '#test/support/replication/net/transport.js';
+import { serverStatus } from '#test/support/server/problems/observations.js';
 import type { ServerStatus } from '../status/status.ts';
 import { foundingOf } from './first-founding.ts';
 
@@ -9,7 +10,7 @@ const recordOf = (name: string, changedAtMs: number) => ({
   changedAtMs,
 });
 const statusOf = (id: number, more: Partial<ServerStatus>) =>
-  ({ id, clusterId: 'c', closed: 'no users', uptimeMs: 60_000, voters: [0, 1], ...more }) as ServerStatus;
+  serverStatus(id, { closed: 'no users', uptimeMs: 60_000, voters: [0, 1], ...more });
 
 /** Decides on server 0. Server 1 has a newer record, and gives no answer to the request `unanswered`. */
 async function decide(

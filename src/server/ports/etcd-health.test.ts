@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { serverStatus } from '#test/support/server/problems/observations.js';
 import type { HttpReply } from '../protocols/etcd/gateway/http-reply.ts';
 import { etcdHealthPages } from './etcd-health.ts';
 
@@ -8,7 +9,7 @@ function get(url: string, changes: object = {}): string {
   const context = {
     clock: { monotonicMs: () => 0 },
     service: { leader: { isKnown: true, allowanceMs: 0 } },
-    status: () => ({ id: 1, leaderId: 0, learners: [], refusal: '', ...changes }),
+    status: () => serverStatus(1, changes),
     replicator: { readBarrier: (_deadlineMs: number, done: (outcome: object) => void) => done({ ok: true }) },
   };
   const [path = '', query] = url.split('?');

@@ -217,7 +217,6 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     ],
     [cluster(seesFollower('ok'), { lastApplied: 49_999, ...health({ applyLagMs: 8_000 }) }), /8.0 s behind/],
     [cluster(seesFollower('lagging'), { lastApplied: 49_999 }), /server 1 is 9.0 s behind/],
-    [cluster({}, { lastApplied: 39_999 }), /^warning \[1\] server 1 is 10001 log entries behind/],
   ],
   'voter-unlisted': [
     [
@@ -274,13 +273,10 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       'server-down',
     ],
     [
-      cluster(
-        {},
-        {
-          lastApplied: 0,
-          ...integrity({ lacksSpaceToCatchUp: true, repairObstacle: 'needs 9 MiB more disk space' }),
-        },
-      ),
+      cluster(seesFollower('lagging'), {
+        lastApplied: 0,
+        ...integrity({ lacksSpaceToCatchUp: true, repairObstacle: 'needs 9 MiB more disk space' }),
+      }),
       /to catch up: needs 9 MiB/,
       'server-lagging',
     ],

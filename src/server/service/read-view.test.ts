@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { limits } from '../../common/limits.ts';
-import { Client, open, set } from '#test/support/state/kv.js';
+import { Client, open, run, set } from '#test/support/state/kv.js';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import type { Scan } from './read-view.ts';
 import { TestService } from '#test/support/server/service/service.js';
@@ -22,7 +22,7 @@ function start() {
   return { clock, machine, client: new Client(machine), pinnedScan };
 }
 
-test('a pinned scan expires after its time limit, and releases its pin', () => {
+test('a scan releases its pin after the time limit, and expires once its version is compacted', () => {
   const { clock, machine, client, pinnedScan } = start();
   client.do(0, set('a', 'v'));
   const scan = pinnedScan();
@@ -30,9 +30,11 @@ test('a pinned scan expires after its time limit, and releases its pin', () => {
   clock.advance(limits.pinMsMax - 1);
   assert.equal(scan.page(all).entries.length, 1);
   clock.advance(1);
+  assert.deepEqual([machine.pinned.count, scan.page(all).entries.length], [0, 1]);
+  client.do(0, set('c', 'v'));
+  run(machine, { command: 'compact', version: machine.version + 1 }, 0);
   assert.throws(() => scan.page(all), { code: 'SNAPSHOT_EXPIRED', message: /60 s/ });
   assert.throws(() => scan.get('a'), { code: 'SNAPSHOT_EXPIRED' });
-  assert.equal(machine.pinned.count, 0);
 });
 
 test('the number of pinned scans is limited, and unpinning one frees a slot', () => {

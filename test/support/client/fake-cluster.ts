@@ -54,6 +54,7 @@ export class FakeCluster {
   constructor(seed: number, size = 3, options: Partial<KvOptions> = {}) {
     this.prng = createPrng(seed);
     this.machine = new KvStateMachine(new MemoryStorage(), options);
+    this.machine.load();
     this.advertised = Array.from({ length: size }, (_, id) => ({ id, host: 'fake', port: FIRST_PORT + id }));
     // Each server overwrites the shared state machine's callbacks, so collect them and call them all.
     const { machine } = this;

@@ -4,6 +4,7 @@ import { limits } from '../../../common/limits.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
 import { rangeOf } from '../../../api/transaction.ts';
 import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
+import { run } from '#test/support/state/kv.js';
 import { bothWays as test } from '#test/support/server/listeners/threads/both-ways.js';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { fill, head, RawClient, start } from '#test/support/server/protocols/http/http.js';
@@ -204,8 +205,10 @@ test('an invalid request is rejected before the stream starts', async (t) => {
 
 test('a client that resumes from a compacted version or another cluster gets a lost event, and the stream continues', async (t) => {
   const { ask, follow, service } = await open(t);
+  // Watches can read the latest changes even after a compaction.
   const long = Buffer.alloc(1_000_000);
   for (let i = 0; i < 100; i++) fill(service, ['long'], long);
+  run(service.machine, { command: 'compact', version: service.machine.version }, service.stampMs);
   for (const id of ['1', '1000000']) {
     const events = await follow('', { 'last-event-id': id });
     const lost = await events.next();

@@ -122,12 +122,12 @@ test('a count is correct after keys are created, deleted or expired, and leaves 
   assert.deepEqual(await count('prefix=log/'), { count: 2_999 });
   assert.deepEqual(await count('prefix=log/&start=log/new'), { count: 1 });
   assert.deepEqual(await count('prefix='), { count: 3_000 });
-  // Some keys have expired but are still stored.
+  // More keys expire than one command removes, so some are still stored.
   const put = { value: Buffer.from('v'), flags: 0, ttlMs: 10, when: 'always' } as const;
-  const ops = Array.from({ length: 900 }, (_, i) => ({ op: 'set', key: `short/${i}`, ...put }) as const);
+  const ops = Array.from({ length: 3_000 }, (_, i) => ({ op: 'set', key: `short/${i}`, ...put }) as const);
   service.write(ops, 0, () => undefined);
   service.finishOne();
-  assert.deepEqual(await count('prefix='), { count: 3_900 });
+  assert.deepEqual(await count('prefix='), { count: 6_000 });
   service.stampMs += 1_000;
   service.expire();
   assert.ok(service.machine.keyCount > 3_000);

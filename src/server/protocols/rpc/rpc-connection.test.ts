@@ -240,7 +240,8 @@ for (const [what, ask] of asksForValues) {
     const writer = bench.welcomed();
     writer.batch([set('k', MIB)]);
     bench.answer();
-    const clients = Array.from({ length: 10 }, () => bench.welcomed());
+    // The sessions have space to record this many results.
+    const clients = Array.from({ length: 7 }, () => bench.welcomed());
     for (const client of clients) {
       client.stream.stalled = true;
       ask(client);

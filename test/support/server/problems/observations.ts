@@ -18,35 +18,38 @@ export const NOW = 1_000 * DAY;
 /** How a member differs from a healthy one of a cluster that server 0 leads. */
 export type Change<Status = ServerStatus> = Partial<Status> | 'down' | 'refused' | 'silent' | 'expired';
 
+const COMMON = {
+  ...{ term: 3, leaderId: 0, commitIndex: 50_000, clusterId: 'c', waiting: '' },
+  ...{ program: '0.7.0', release: 7, upgrade: '', failures: [], clones: [] },
+};
+
+/** The status of a healthy server, with the fields that the rules read. */
+export const serverStatus = (id: number, change: Partial<ServerStatus> = {}): ServerStatus =>
+  ({
+    ...{ id, ...COMMON, lastApplied: 50_000, voters: [], learners: [], connectedServers: [], refusal: '' },
+    ...{ places: [], arePlacesReplicated: false, differences: [], configuredSettings: {}, closed: '' },
+    ...{ lastBackupAt: null, backupLagMs: null, backupSchedule: null, clockSkewMs: null, failedLogins: [] },
+    ...{ diskFreeBytes: null, diskSpace: 'ample', refusesNewData: false, alarms: [], nearlyUsedQuotas: [] },
+    ...{ lowResources: [], recentRefusals: [], importedDatabases: [], redisDatabases: 16, migrating: false },
+    ...health({}),
+    ...integrity({}),
+    ...change,
+  }) as ServerStatus;
+
 function rowOf<Status>(id: number, change: Change<Status>, healthy: object): MemberRow<Status> {
   if (change === 'down') return { id, up: false };
   if (change === 'silent') return { id, up: false, reason: 'timed out' };
   if (change === 'expired') return { id, up: false, reason: certificateFault('CERT_HAS_EXPIRED') };
   if (change === 'refused') return { id, up: false, refused: true, reason: 'wrong secret' };
-  const common = { term: 3, leaderId: 0, commitIndex: 50_000, clusterId: 'c', waiting: '' };
-  const versions = { program: '0.7.0', release: 7, upgrade: '' };
-  return { id, up: true, ...common, ...versions, failures: [], clones: [], ...healthy, ...change };
+  return { id, up: true, ...healthy, ...change };
 }
 
 export function cluster(...changes: Change[]): Observation {
-  const ids = changes.map((_, id) => id);
-  const healthy: Partial<ServerStatus> = {
-    ...{
-      lastApplied: 50_000,
-      voters: ids,
-      learners: [],
-      connectedServers: ids,
-      refusal: '',
-      migrating: false,
-    },
-    ...{ places: [], arePlacesReplicated: false, differences: [], configuredSettings: {}, closed: '' },
-    ...{ lastBackupAt: null, backupLagMs: null, backupSchedule: null, clockSkewMs: null, failedLogins: [] },
-    ...{ diskFreeBytes: null, diskSpace: 'ample', refusesNewData: false, alarms: [], nearlyUsedQuotas: [] },
-    ...{ lowResources: [], recentRefusals: [], importedDatabases: [], redisDatabases: 16 },
-    ...health({}),
-    ...integrity({}),
-  };
-  const servers = changes.map((change, id) => rowOf(id, change, healthy));
+  const voters = changes.map((_, id) => id);
+  const connectedServers = voters.filter((id) => changes[id] !== 'down');
+  const servers = changes.map((change, id) =>
+    rowOf(id, change, serverStatus(id, { voters, connectedServers })),
+  );
   return { engine: 'raft', servers, monitors: [], nowMs: NOW, optionsText: '' };
 }
 
@@ -66,7 +69,7 @@ export const importing = (state: ImporterReport['state'], fault: string, ageMs: 
 export const primaryBackup = (changes: Change[], ...monitors: Change<MonitorStatus>[]): Observation => ({
   ...cluster(...changes),
   engine: 'primary-backup',
-  monitors: monitors.map((change, id) => rowOf(id, change, { inSync: true })),
+  monitors: monitors.map((change, id) => rowOf(id, change, { ...COMMON, inSync: true })),
 });
 
 export const integrity = (change: Partial<IntegrityStatus>): { integrity: IntegrityStatus } => ({

@@ -44,6 +44,10 @@ export class HeldReplicator implements Replicator<Reply>, StateHolder {
   clusterId = CLUSTER_ID;
   #stampMs = 1_000;
 
+  constructor() {
+    this.machine.load();
+  }
+
   propose(command: Uint8Array, _deadlineMs: number, done: (outcome: ProposeOutcome<Reply>) => void): void {
     this.proposals.push({ command: Uint8Array.from(command), done });
   }
