@@ -120,7 +120,6 @@ export const ORDERS = {
       'keys',
     ],
     ...[
-      'legacy',
       'past',
       'sessions',
       'eviction',

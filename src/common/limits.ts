@@ -119,8 +119,6 @@ export const limits = {
   /** The size of a Redis channel name, which can contain a key, and of a pattern. The state machine enforces these too. */
   redisChannelBytesMax: 9 * KIB,
   redisPatternBytesMax: 1_024,
-  /** The distinct patterns of one server, as long as publishers pay for matching them. */
-  redisPatternsMaxOfRelease4: 1_024,
   /** The size of one Redis request in the log. It leaves space in an entry for the requests that share its batch. */
   redisLoggedBytesMax: 30 * MIB,
   /** The replies and messages that a Redis client can leave unread. Many clients send a whole pipeline before they read. */

@@ -23,7 +23,7 @@ export type { Fence } from '../ops.ts';
 export type { Credentials } from '../wire/credentials.ts';
 export { excessOf, type AccessChange, type UserChange } from '../access-change.ts';
 export { countOp } from '../counting.ts';
-export { isUrgent, readsBack, tooNew } from '../operations.ts';
+export { isUrgent, readsBack } from '../operations.ts';
 export type { Op } from '../ops.ts';
 export { prefixEnd } from '../transaction.ts';
 export { requestBytes } from '../redis/request.ts';

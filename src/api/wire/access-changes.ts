@@ -85,7 +85,7 @@ export function checkedQuota({ keys, bytes, requests, evict, history }: QuotaLim
   return defined({ keys, bytes, requests, evict, history });
 }
 
-export const serversTooOld = (name: string, release: number): KvraftError =>
+const serversTooOld = (name: string, release: number): KvraftError =>
   new KvraftError(
     'UNSUPPORTED_VERSION',
     `${name} requires version ${versionFor(release)} or newer on the servers`,

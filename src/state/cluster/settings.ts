@@ -14,19 +14,6 @@ import type { StateHash } from '../format/state-hash.ts';
 
 export const REPLICATED_SETTINGS_KEY: StateKey = metadataKey('settings');
 
-const MIB = 1024 * 1024;
-
-/** Release 3 has no replicated settings, and its logs must replay with these limits. */
-export const RELEASE_3_LIMITS: SettingValues = {
-  ...DEFAULT_SETTINGS,
-  redisWorkMsBase: 500,
-  redisWorkMsMax: 500,
-  redisScriptBytesMax: 64 * MIB,
-  redisChangesBytesMax: Number.MAX_SAFE_INTEGER,
-  redisCommandBytesMax: 16 * MIB + 32 * 1024,
-  redisReplyBytesMax: 64 * MIB,
-};
-
 export class Settings {
   /** Called when `chosen` may have changed. */
   onChange: () => void = () => undefined;

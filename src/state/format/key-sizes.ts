@@ -3,12 +3,8 @@ import { limits } from '../../common/limits.ts';
 import { isKeyOp, type Op } from '../../api/ops.ts';
 import { touchedBy, type TransactionRequest } from '../../api/transaction.ts';
 
-export const keyBytesCeilingAt = (_release: number): number => limits.keyBytesCeiling;
-
-export const channelBytesMaxAt = (_release: number): number => limits.redisChannelBytesMax;
-
 /** Returns null if a key of this size can be stored. */
-export function keyTooLong(bytes: number, _release?: number): KvraftError | null {
+export function keyTooLong(bytes: number): KvraftError | null {
   const ceiling = limits.keyBytesCeiling;
   if (bytes <= ceiling) return null;
   return new KvraftError('TOO_LARGE', `a key of ${bytes} bytes exceeds the limit of ${ceiling}`);

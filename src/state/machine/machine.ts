@@ -360,10 +360,6 @@ export class KvStateMachine implements StateMachine<Reply> {
     return keys.flushedCount + keys.tombstones.list.length + redis.pages.discardedCount > 0;
   }
 
-  get hasHistory(): boolean {
-    return this.#parts.history.main.isOn;
-  }
-
   /** The lowest version at which all keys can be read, and whose change is available with its previous record. */
   get oldestVersion(): number {
     return this.oldestVersionIn('all');
