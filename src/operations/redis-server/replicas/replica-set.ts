@@ -2,7 +2,7 @@
 import { assert } from '../../../base/assert.ts';
 import { withoutMapping } from '../../../base/loopback.ts';
 import { orNull } from '../../../base/or-null.ts';
-import { poll, type Polling } from '../../../base/retry.ts';
+import { poll } from '../../../base/retry.ts';
 import { AccessManager } from '../../../client/access-manager.ts';
 import { invalid, misconfigured } from '../../../common/errors.ts';
 import { hashesOf } from '../../../common/password-hash.ts';
@@ -40,7 +40,7 @@ const TICK_MS = 500;
 const ROTATION_EVERY_MS = 100;
 const SETTINGS_EVERY_MS = 1_000;
 /** Covers an election and the hashing of the passwords. Without a quorum, probes and peers must still get a reply. */
-const AWAITING_USERS = { delayMs: 100, timeoutMs: 5_000, ref: false } as const;
+const CONFIGURING = { delayMs: 100, timeoutMs: 5_000 } as const;
 const HANDING_OVER = { delayMs: 50, timeoutMs: 3_000 } as const;
 
 export interface ReplicaSetParts
@@ -59,7 +59,7 @@ export interface ReplicaSetParts
 
 export class ReplicaSet implements Replication {
   delay: Promise<void> | null;
-  loginDelay: Promise<unknown> | null = null;
+  configDelay: Promise<void> | null = null;
   readonly replicasMin: number;
   readonly priority: number;
   readonly users = (process.env[REPLICA_USERS_VARIABLE] ?? '').split(/[\s,]+/).filter(Boolean);
@@ -71,8 +71,6 @@ export class ReplicaSet implements Replication {
   readonly #source: ReplicaSource;
   readonly #ended = new AbortController();
   #onJoined: (() => void) | null = null;
-  /** Set until a restarted primary has had a leader with which to apply its configuration. */
-  #configuringSinceMs: number | null = null;
 
   constructor(parts: ReplicaSetParts) {
     const { server, configured, translation } = parts;
@@ -112,18 +110,6 @@ export class ReplicaSet implements Replication {
 
   get ownRules(): OwnRules | null {
     return this.#shared.ownRules;
-  }
-
-  get settingsDelay(): Promise<unknown> | null {
-    if (!this.#isConfiguring) return null;
-    return poll(() => !this.#isConfiguring, { ...AWAITING_USERS, clock: this.#parts.clock });
-  }
-
-  /** Without a quorum, commands must get their replies in the end. */
-  get #isConfiguring(): boolean {
-    if (this.#configuringSinceMs === null || this.#ended.signal.aborted) return false;
-    const waitedMs = this.#parts.clock.monotonicMs() - this.#configuringSinceMs;
-    return waitedMs < AWAITING_USERS.timeoutMs || this.#source.member.local.hasLeader === true;
   }
 
   get hasOwnFile(): boolean {
@@ -232,7 +218,7 @@ export class ReplicaSet implements Replication {
   /** `configure` gives the cluster this server's users and settings. It is null if they are applied already. */
   start(configure: (() => Promise<void>) | null): void {
     const { clock } = this.#parts;
-    const repeat = (delayMs: Polling['delayMs'], isDone: () => Promise<boolean>): void =>
+    const repeat = (delayMs: number, isDone: () => Promise<boolean>): void =>
       void poll(isDone, { delayMs, clock, signal: this.#ended.signal, ref: false }).catch(() => undefined);
     this.#source.start();
     this.#source.contacts.onFellow = ({ host, port, isPrimary }, settings) => {
@@ -248,29 +234,31 @@ export class ReplicaSet implements Replication {
     };
     repeat(ROTATION_EVERY_MS, () => this.#rotation.tick().then(() => false));
     if (configure === null) this.#shared.noteApplied();
-    const isAwaitingUsers = (): boolean =>
-      this.role.isPrimary && this.ownRules !== null && !this.#ended.signal.aborted;
-    if (this.#source.member.record.stage === 'member' && isAwaitingUsers())
-      this.loginDelay = poll(() => !isAwaitingUsers(), { ...AWAITING_USERS, clock }).finally(
-        () => (this.loginDelay = null),
-      );
-    if (configure !== null) {
-      if (this.role.isPrimary && this.#source.member.record.stage === 'member')
-        this.#configuringSinceMs = clock.monotonicMs();
-      const apply = async (): Promise<boolean> => {
-        const { hasLeader } = this.#source.member.local;
-        const isDone = await this.#shared.apply(configure);
-        if (hasLeader === true) this.#configuringSinceMs = null;
-        return isDone;
-      };
-      repeat(() => (this.#isConfiguring ? AWAITING_USERS.delayMs : SETTINGS_EVERY_MS), apply);
-    }
+    else void this.#applyConfig(configure).catch(() => undefined);
     repeat(TICK_MS, async () => {
       this.#shared.record();
       await this.role.tick();
       await this.#leadership.tick();
       return false;
     });
+  }
+
+  /** Applies the configuration as soon as possible. A restarted primary sets `configDelay` meanwhile. */
+  async #applyConfig(configure: () => Promise<void>): Promise<void> {
+    const { member } = this.#source;
+    const polling = { clock: this.#parts.clock, signal: this.#ended.signal, ref: false };
+    let isDone = false;
+    const apply = async (): Promise<boolean> => (isDone ||= await this.#shared.apply(configure));
+    if (this.role.isPrimary && member.record.stage === 'member') {
+      const isInForce = async (): Promise<boolean> => {
+        const hasLeader = member.local.hasLeader === true;
+        // One attempt with a leader is enough, unless the cluster still lacks the edited users.
+        return (await apply()) || !this.role.isPrimary || (hasLeader && this.ownRules === null);
+      };
+      const end = (): void => void (this.configDelay = null);
+      await (this.configDelay = poll(isInForce, { ...polling, ...CONFIGURING }).then(end, end));
+    }
+    await poll(apply, { ...polling, delayMs: SETTINGS_EVERY_MS });
   }
 
   /**

@@ -1,6 +1,7 @@
-/** When the ports of `redis-server` delay or refuse the commands that use keys, scripts or channels. */
+/** When the ports of `redis-server` delay or refuse commands, mostly those that use keys, scripts or channels. */
 import type { RedisError } from '../../../api/redis/reply.ts';
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
+import { option } from '../../../state/redis/arguments.ts';
 import type { Command } from '../../../state/redis/command.ts';
 import { portRowsByName } from '../../../state/redis/port-commands.ts';
 import type { RedisCluster } from './cluster-view.ts';
@@ -14,6 +15,21 @@ const PORT_COMMANDS = /^(exec|watch|sync|[ps]?subscribe|pubsub\|.*)$/;
 
 export const usesData = (command: Command | PortCommand): boolean =>
   'access' in command || PORT_COMMANDS.test(command.name);
+
+const CONFIG_CHANGES = /^(config\|set|acl\|(setuser|deluser|load|save))$/;
+
+/**
+ * Whether a command waits for `Replication.configDelay`. The configuration would undo an earlier change of users or settings. Logins wait
+ * only if its users were edited, because replicas and probes must log in before there is a quorum.
+ */
+export function needsConfig(
+  client: RedisClient,
+  { name }: Command | PortCommand,
+  args: readonly string[],
+): boolean {
+  const isLogin = name === 'auth' || (name === 'hello' && args.some((arg) => option(arg) === 'auth'));
+  return isLogin ? client.setup.cluster.replication?.ownRules !== null : CONFIG_CHANGES.test(name);
+}
 
 /** As in Redis, only the commands with the flag `loading` run while the server loads its files. */
 export function loadingRefusal(client: RedisClient, command: Command | PortCommand): RedisError | null {

@@ -25,6 +25,7 @@ import {
   dataRefusal,
   lacksReplicas,
   loadingRefusal,
+  needsConfig,
   NO_REPLICAS,
   refuseEarlyClient,
   usesData,
@@ -169,9 +170,11 @@ function planCommand(client: RedisClient, args: Args): Step {
   client.lastCommand = command.name;
   const runsScript = !isPortCommand(command) && command.script !== undefined;
   client.planned = client.setup.service.redis.statistics.countCommand(command.name, runsScript);
-  // The policy checks the login for a single data command.
+  const isAtReplica = !isPortCommand(command) && hasReplicaForm(command) && client.isReadOnly;
+  // The policy checks the login for a single data command, if that runs in the given form.
+  const isCheckedHere = own !== null || transaction !== null || isAtReplica;
   if (
-    (own !== null || transaction !== null) &&
+    isCheckedHere &&
     !command.flags.has('no_auth') &&
     client.isGuest &&
     (transaction !== null || !isForGuests(client.setup.cluster, command))
@@ -180,7 +183,7 @@ function planCommand(client: RedisClient, args: Args): Step {
     return reject(client, args, loginError(client.principal.refusal));
   }
   // It also checks whether a role denies such a command, and confirms the denial behind a read barrier.
-  const denial = own !== null || transaction !== null ? refuseIfDenied(client, command.name, args) : null;
+  const denial = isCheckedHere ? refuseIfDenied(client, command.name, args) : null;
   if (denial !== null) return reject(client, args, denial);
   const rules = replication?.ownRules ?? null;
   const localDenial = rules === null ? null : ownDenial(client, rules, command, args);
@@ -206,9 +209,7 @@ function planCommand(client: RedisClient, args: Args): Step {
   if (transaction !== null && !command.flags.has('unqueued'))
     return command.name === 'exec' ? exec(client, transaction) : enqueue(client, transaction, own, args);
   if (!isPortCommand(command))
-    return hasReplicaForm(command) && client.isReadOnly
-      ? planAtReplica(client, command, args)
-      : planData(client, command, args);
+    return isAtReplica ? planAtReplica(client, command, args) : planData(client, command, args);
   if (command.flags.has('eager')) return new EagerStep(() => command.run(client, args), commandBytes(args));
   if (!command.flags.has('instant')) return () => command.run(client, args);
   const result = command.run(client, args);
@@ -237,11 +238,7 @@ function writeRefusal(client: RedisClient, command: Command | PortCommand, args:
 
 /** Scripts and messages run in another form at a read-only replica, but need the permissions for the given one. */
 function planAtReplica(client: RedisClient, command: Command, given: Args): Step {
-  if (client.isGuest) {
-    client.principal.wasDenied('authentication', { command: command.name });
-    return reject(client, given, NO_LOGIN);
-  }
-  const denial = refuseIfDenied(client, command.name, given) ?? refuseIfUnmatched(client, given);
+  const denial = refuseIfUnmatched(client, given);
   if (denial !== null) return reject(client, given, denial);
   const row = rowFor(client, command);
   if (isPortCommand(row)) {
@@ -255,17 +252,19 @@ function planAtReplica(client: RedisClient, command: Command, given: Args): Step
   return step;
 }
 
-/** Returns what a command has to wait for before it is planned: `Replication.delay`, or the end of a CLIENT PAUSE. */
+/** Returns what a command has to wait for before it is planned: a delay of `Replication`, or the end of a CLIENT PAUSE. */
 export function delayOf(client: RedisClient, given: Args): Promise<void> | null {
   const { cluster, service } = client.setup;
   const { pause } = service.redis.clients;
   // During a load, a command gets Redis's reply at once.
   const delay = cluster.snapshots?.isLoading === true ? null : (cluster.replication?.delay ?? null);
-  if (delay === null && pause === null) return null;
+  const configDelay = cluster.replication?.configDelay ?? null;
+  if (delay === null && configDelay === null && pause === null) return null;
   const args = withOriginalName(client, given) ?? given;
   const command = lookUp(args, false);
   if (command instanceof RedisError) return null;
   if (delay !== null && usesData(command)) return delay;
+  if (configDelay !== null && needsConfig(client, command, args)) return configDelay;
   const all = command.name === 'exec' ? (client.transaction?.commands ?? []) : [args];
   const mayWrite = (each: Args): boolean => {
     const row = lookUp(each, true);

@@ -140,10 +140,8 @@ export interface Replication {
   readonly refusal: string;
   /** Until it resolves, those commands wait. Null afterwards. */
   readonly delay: Promise<void> | null;
-  /** Logins wait for it, while a restarted primary gives the cluster its edited users. */
-  readonly loginDelay: Promise<unknown> | null;
-  /** Administrative commands wait for it, because the configuration of a restarted primary would undo their changes. */
-  readonly settingsDelay: Promise<unknown> | null;
+  /** Set while a restarted primary gives the cluster its users and settings. See `needsConfig` for the commands that wait. */
+  readonly configDelay: Promise<void> | null;
   /** `min-replicas-to-write`. */
   readonly replicasMin: number;
   /** `replica-priority`. */

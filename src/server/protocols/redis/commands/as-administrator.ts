@@ -8,12 +8,8 @@ export function asAdministrator(
   action = command,
 ): ResultOrTask {
   const { setup, principal } = client;
-  const start = (done: (result: Result) => void): void => {
-    const delay = setup.cluster.replication?.settingsDelay ?? null;
-    if (delay !== null) return void delay.then(() => principal.guard.run(start, done));
+  return (done) =>
     setup.service.authorize(principal, { type: 'admin', action, command }, client.deadlineMs, (denial) =>
       denial === null ? run(done) : done(denial),
     );
-  };
-  return start;
 }

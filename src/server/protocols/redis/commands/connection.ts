@@ -55,15 +55,6 @@ function enter(
 function logIn(client: RedisClient, user: string | null, secret: string, succeed: () => Reply): ResultOrTask {
   const { principal, setup } = client;
   const { gate } = setup.service;
-  const delay = setup.cluster.replication?.loginDelay ?? null;
-  if (delay !== null)
-    return (done) =>
-      void delay.then(() =>
-        principal.guard.run(() => {
-          const result = logIn(client, user, secret, succeed);
-          return typeof result === 'function' ? result(done) : done(result);
-        }),
-      );
   const name = decodeUtf8(user ?? DEFAULT_USER);
   const password = decodeUtf8(secret);
   const isToken = name === DEFAULT_USER && parseToken(password) !== null;
