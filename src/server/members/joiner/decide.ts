@@ -87,12 +87,16 @@ export function decide(own: Local, answers: readonly Answer[], permissions: Perm
   return decision.step === 'stay' && hasStalled(own, fellows) ? rebuild('stalled') : decision;
 }
 
+/** Whether a joining server has no data yet, and has been without a leader for a long time. */
+export const isJoinOverdue = (own: Local): boolean =>
+  own.stage === 'joining' && own.isOutageLasting === true && isEmpty(own);
+
 /**
  * Whether a server must ask for admission again, because its cluster can be gone, or has bound its id to another data directory. Each
  * attempt takes an id, so it waits while a cluster with a leader accepts it, or has yet to meet it.
  */
 function hasStalled(own: Local, fellows: readonly Answer[]): boolean {
-  if (own.stage !== 'joining' || own.isOutageLasting !== true || !isEmpty(own)) return false;
+  if (!isJoinOverdue(own)) return false;
   const led = fellows.filter(({ hasLeader }) => hasLeader === true);
   const isBound = led.some(({ roster }) => roster?.known.includes(own.member));
   return led.length === 0 || (isBound && own.isAccepted !== true);

@@ -12,7 +12,7 @@ import {
 } from '../../protocols/redis/replication.ts';
 import type { ServerAt } from '../announcing.ts';
 import { askToJoin } from '../joiner/admission.ts';
-import { isEmpty, type Decision, type Permissions, type Rebuild } from '../joiner/decide.ts';
+import { isJoinOverdue, type Decision, type Permissions, type Rebuild } from '../joiner/decide.ts';
 import { Joiner, keyOf, type Source } from '../joiner/joiner.ts';
 import type { Answer, Holdings, Local } from '../joiner/standing.ts';
 import { Answers } from './answers.ts';
@@ -427,13 +427,14 @@ export class ReplicaSource implements Source {
   /** Scaling down to one server is routine with Redis, so its operator does not expect an outage. */
   #watchOutage(own: Local): void {
     const { clock, logger } = this.#parts;
-    const { stage, hasLeader, isOutageLasting, electorates, connected, serverId } = own;
+    const { hasLeader, isOutageLasting, electorates, connected, serverId } = own;
     if (hasLeader === true) {
       this.#ledMs = clock.monotonicMs();
       this.#hasLoggedOutage = false;
     }
     if (isOutageLasting !== true || this.#hasLoggedOutage || this.isRefusing) return;
-    if (stage === 'joining' && isEmpty(own)) return;
+    // Such a server has nothing to recover, and asks for admission again by itself.
+    if (isJoinOverdue(own)) return;
     // This can be empty, because a voter that distrusts its log stays connected.
     const missing = [...new Set(electorates.flat())].filter(
       (id) => id !== serverId && !connected.includes(id),
