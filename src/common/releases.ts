@@ -244,7 +244,10 @@ const FEATURES = {
   confinedWrites: 7,
   /** The replicated setting `redisRdbVersion`, which DUMP and snapshots follow. */
   originFormat: 7,
-  /** SORT with DESC keeps elements of equal weight in their order, and an import can cap the counter of a consumer group. */
+  /**
+   * SORT with DESC keeps elements of equal weight in their order. An import orders small sets and SORT's ties as Redis does, and
+   * likewise counts the entries that a consumer group has read.
+   */
   faithfulReplay: 7,
 } as const;
 

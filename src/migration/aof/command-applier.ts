@@ -12,6 +12,7 @@ import { destinationOf, rewrite, wordOf, type Write } from '../redis/follow/tran
 import { databaseArgument } from '../redis/selection.ts';
 import type { DirectRedis } from './direct-redis.ts';
 import { keyAfter } from './direct-writes.ts';
+import { isSortWithTies, OpenOrders } from './open-orders.ts';
 import { causeAt, placeholderCommands, type Cause } from './placeholders.ts';
 
 type Args = readonly string[];
@@ -22,6 +23,7 @@ const REQUEST = { commands: 250, bytes: 64 * 1024 } as const;
 export class CommandApplier {
   /** True if the server that wrote the file caps ENTRIESREAD. */
   capsEntriesRead = false;
+  readonly openOrders = new OpenOrders();
   readonly #redis: DirectRedis;
   readonly #count: number;
   readonly #lose: (loss: Loss) => void;
@@ -48,6 +50,7 @@ export class CommandApplier {
 
   async add(commands: readonly Args[]): Promise<void> {
     for (const args of commands) {
+      if (isSortWithTies(args)) await this.#noteSort(args);
       this.#add(args);
       if (this.#writes.length >= REQUEST.commands || this.#bytes >= REQUEST.bytes) await this.flush();
     }
@@ -77,6 +80,13 @@ export class CommandApplier {
     await this.#redis.keepPace();
   }
 
+  async #noteSort(args: Args): Promise<void> {
+    const database = this.#temporaryOf(this.#selected);
+    if (database >= this.#count) return;
+    await this.flush();
+    await this.openOrders.addSort({ database, args }, this.#redis.read);
+  }
+
   async #applySingly(writes: readonly Write[]): Promise<void> {
     for (const write of writes) {
       const refusal = await this.#refusalOf([write]);
@@ -85,7 +95,12 @@ export class CommandApplier {
         this.#lose(lostLibrary(libraryItem(write.args.join(' ')).name, refusal.message));
         continue;
       }
-      this.#skipWritten(write, await this.#causeOf(write, refusal));
+      const inherited = await this.#placeholderCauseOf(write);
+      if (inherited === null && this.openOrders.skips(write, refusal)) continue;
+      this.#skipWritten(
+        write,
+        inherited ?? unsupported(write.args, refusal.message.replace(/ \(in \S+\)$/, '')),
+      );
       const failure = await this.#refusalOf(this.#writes.splice(0));
       if (failure !== null) throw failure;
     }
@@ -151,6 +166,7 @@ export class CommandApplier {
     // The patterns of SORT name further keys.
     if (names.length === 0 || command?.name === 'sort') this.#usedNames = null;
     for (const name of names) this.#usedNames?.add(name);
+    this.openOrders.add(write, names);
     this.#writes.push(write);
     this.#bytes += rowBytes(write.args);
   }
@@ -168,13 +184,13 @@ export class CommandApplier {
   }
 
   /** A command that fails on a placeholder has the cause of that placeholder. */
-  async #causeOf({ database, args }: Write, refusal: ReplyError): Promise<Cause> {
+  async #placeholderCauseOf({ database, args }: Write): Promise<Cause | null> {
     const command = rowOf(args);
     for (const name of command === undefined ? [] : keysOf(command, args)) {
       const cause = await causeAt(this.#redis.read, { database, name });
       if (cause !== null) return cause;
     }
-    return unsupported(args, refusal.message.replace(/ \(in \S+\)$/, ''));
+    return null;
   }
 
   /** Applies all writes and returns null, or applies none. */

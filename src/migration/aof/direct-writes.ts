@@ -1,5 +1,6 @@
 /** Recognizes the commands that give a key its whole value, which `BulkLoad.put` stores at a third of their cost. */
 import { rowBytes, type Row } from '../../api/collections/read.ts';
+import { parseInt64 } from '../../api/redis/numbers.ts';
 import type { KeyPart, ValueType } from '../../api/redis/rdb/items.ts';
 import { databasePrefix } from '../../api/redis/request.ts';
 import { limits } from '../../common/limits.ts';
@@ -32,6 +33,8 @@ export function keyAfter(command: string, { database, args }: Write): KeyPart | 
     /^[1-9]\d{0,14}$/.test(args[4] as string);
   const end = hasTime ? 3 : args.length;
   if (type === 'string' ? end !== 3 : end === 2 || end % width !== 0) return null;
+  // The executor reorders the integers that come before the first other member of a set.
+  if (type === 'set' && args.slice(2).findIndex((member) => parseInt64(member) === null) > 1) return null;
   const rows: Row[] = [];
   for (let at = 2; at < end; at += width) rows.push(args.slice(at, at + width));
   const expiresAtMs = hasTime ? Number(args[4]) : null;

@@ -28,6 +28,7 @@ async function replayed(files: string | string[], base = ''): Promise<string[]> 
   for (const [at, text] of [files].flat().entries()) await replay.addFile(chunks(text, at === 0), progress);
   const lines: string[] = [];
   for await (const items of replay.items()) lines.push(...items.map(shown));
+  if (replay.skippedCommands.count > 0) lines.push(`skipped ${replay.skippedCommands.text}`);
   return replay.expiredCount === 0 ? lines : [...lines, `${replay.expiredCount} expired`];
 }
 
@@ -53,12 +54,35 @@ test('a command that gives a key its whole value keeps its place among the other
     assert.equal((await replayed(commands)).join(' '), keys, commands);
 });
 
-test('a command that fails after a SORT whose order Redis leaves open is a loss, on any key', async () => {
-  const sort = 'RPUSH l a b; SORT l BY w* ALPHA LIMIT 0 1 STORE s; DEL l; LREM s 0 a';
-  for (const key of ['s', 'other'])
-    assert.deepEqual(await replayed(`${sort}; LSET ${key} 0 x`), [
-      `0/${key} command (LSET: ERR no such key)`,
-    ]);
+test('a failing command is skipped only if it depends on a SORT whose order Redis leaves open', async () => {
+  const sort = (from: string, to: string): string => `SORT ${from} BY w* ALPHA LIMIT 0 1 STORE ${to}`;
+  const commands = [
+    'ZADD open 0 a 0 b; RPUSH fixed a b',
+    `${sort('open', 'a')}; LREM a 0 a; LSET a 0 x`,
+    `${sort('open', 'b')}; RENAME b c; LREM c 0 b; SADD c m`,
+    `${sort('open', 'd')}; DEL d; LSET d 0 x`,
+    `${sort('fixed', 'e')}; LREM e 0 a; LSET e 0 x`,
+    'LSET f 0 x; DEL open fixed',
+  ];
+  assert.deepEqual(await replayed(commands.join('; ')), [
+    '0/c=a',
+    ...['d', 'e', 'f'].map((key) => `0/${key} command (LSET: ERR no such key)`),
+    'skipped LSET a, SADD c',
+  ]);
+});
+
+test('SORT stores ties in the order of Redis', async () => {
+  const integers = Array.from({ length: 200 }, (_, at) => at);
+  const commands = [
+    'RPUSH a a b c d e f g h; SORT a BY w* ALPHA LIMIT 0 3 STORE a',
+    'SADD b 3 1 a 2; SADD c a 3 1; SREM c a; SADD c 2',
+    `SADD d ${integers.toReversed().join(' ')}`,
+    ...['b', 'c', 'd'].map((key) => `SORT ${key} BY w* ALPHA STORE ${key}`),
+  ];
+  assert.deepEqual(await replayed(commands.join('; ')), [
+    ...['0/a=h b c', '0/b=1 3 a 2', '0/c=3 1 2'],
+    `0/d=${integers.join(' ')}`,
+  ]);
 });
 
 test('hash fields expire only after the last command', async () => {

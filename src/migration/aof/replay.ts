@@ -5,6 +5,7 @@
 import type { Commands, RedisKey } from '../../api/collections/commands.ts';
 import { missingDatabase, type KeyPart, type Loss, type RdbItem } from '../../api/redis/rdb/items.ts';
 import { supports } from '../../common/releases.ts';
+import type { KeyNames } from '../key-names.ts';
 import { listLibraries, loadLibraries } from '../libraries.ts';
 import type { SortProgress } from '../rdb/hash-order.ts';
 import { KeyLoader } from '../rdb/key-loader.ts';
@@ -38,6 +39,11 @@ export class AofReplay {
   constructor(redis: DirectRedis) {
     this.#redis = redis;
     this.#applier = new CommandApplier(redis, (loss) => this.#lose(loss));
+  }
+
+  /** The commands that have failed because Redis leaves the order of a sorted list open. */
+  get skippedCommands(): KeyNames {
+    return this.#applier.openOrders.skipped;
   }
 
   async addFile(chunks: AsyncIterable<Chunk>, progress: SortProgress): Promise<void> {

@@ -112,6 +112,11 @@ export async function replayFiles(
       throw invalid(`${fault}; if a crash of Redis has caused that, add --allow-truncated`);
     setup.reporter.warn(`${fault}; like Redis, the load ignores its last ${counted(file.tornBytes, 'byte')}`);
   }
+  const { count, text } = replay.skippedCommands;
+  if (count > 0)
+    setup.reporter.warn(
+      `like Redis, the load skips ${counted(count, 'command')} that failed because SORT with BY and ALPHA orders ties differently in each replay: ${text}; for the exact data, run BGREWRITEAOF in the Redis that wrote the file, if it still runs`,
+    );
 }
 
 /** Adds the name of the file to an error, if there are several. */

@@ -16,6 +16,7 @@ export interface HashRange {
 }
 
 const HASHED = 'h';
+const INSERTION_ORDER = 'i';
 export const HASH_BYTES = 4;
 const HASHES = 2 ** 32;
 /** The share of the working set that the entries of one range of hashes take, and that of one call of HSCAN. */
@@ -49,6 +50,23 @@ export class Dictionary {
 
   get isHashed(): boolean {
     return this.collection.meta === HASHED;
+  }
+
+  /** Whether a small set is listed in the order of insertion, even if all its members are integers. */
+  get keepsInsertionOrder(): boolean {
+    return this.collection.meta === INSERTION_ORDER;
+  }
+
+  /** Sets `keepsInsertionOrder`, for as long as the dictionary is not hashed. */
+  keepInsertionOrder(): void {
+    if (!this.isHashed) this.collection.meta = INSERTION_ORDER;
+  }
+
+  /** Replaces the contents of a set. */
+  refill(members: readonly string[]): void {
+    this.#tree.remove(0, this.size);
+    this.collection.meta = '';
+    for (const member of members) this.set(member, '');
   }
 
   /** The approximate memory that all entries would take. */

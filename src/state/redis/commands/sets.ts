@@ -1,5 +1,6 @@
 /** Commands for sets: dictionaries whose values are empty. */
 import { createHash } from 'node:crypto';
+import { supports } from '../../../common/releases.ts';
 import { atLeast, choice, count, fail, signedCount, syntaxError, type Args } from '../arguments.ts';
 import { fillDictionary } from '../bulk.ts';
 import { read, write, type Command } from '../command.ts';
@@ -86,28 +87,66 @@ const setsAt = (db: Database, keys: readonly string[]): Dictionary[] => keys.map
 
 const has = (members: Dictionary, member: string): boolean => members.get(member) !== undefined;
 
-/** Redis keeps a small set of integers in numeric order, and programs have come to rely on that. */
-export function membersOf(dictionary: Dictionary, entries: readonly Entry[]): string[] {
-  const members = entries.map(([member]) => member);
-  if (dictionary.isHashed || members.some((member) => parseInt64(member) === null)) return members;
-  dictionary.collection.work.charge(costOfSorting(members.length));
-  return members
+const isInteger = (member: string): boolean => parseInt64(member) !== null;
+
+function inNumericOrder({ collection }: Dictionary, integers: readonly string[]): string[] {
+  collection.work.charge(costOfSorting(integers.length));
+  return integers
     .map(BigInt)
     .sort((a, b) => (a < b ? -1 : 1))
     .map(String);
 }
 
+/** Redis keeps a small set of integers in numeric order, and programs have come to rely on that. */
+export function membersOf(dictionary: Dictionary, entries: readonly Entry[]): string[] {
+  const members = entries.map(([member]) => member);
+  if (dictionary.isHashed || dictionary.keepsInsertionOrder || !members.every(isInteger)) return members;
+  return inNumericOrder(dictionary, members);
+}
+
+/** Whether commands from Redis are being replayed. The order of a set then matters, because SORT can store it. */
+export const isReplay = (db: Database): boolean =>
+  db.isImport && supports(db.context.release, 'faithfulReplay');
+
+/** The default of Redis's `set-max-intset-entries`. */
+const INTSET_MEMBERS_MAX = 512;
+
+/** The members in numeric order if Redis keeps the set as an intset, and otherwise null. */
+function intsetOf(dictionary: Dictionary): string[] | null {
+  if (dictionary.size > INTSET_MEMBERS_MAX || dictionary.keepsInsertionOrder) return null;
+  // Most other sets show in their first member.
+  if (dictionary.size === 0 || !dictionary.entries(0, 1).every(([member]) => isInteger(member))) return null;
+  const members = dictionary.entries().map(([member]) => member);
+  return members.every(isInteger) ? inNumericOrder(dictionary, members) : null;
+}
+
+/** All members in Redis's order, or null if that is unknown. The order of its hash tables differs in each of its processes. */
+export const membersInRedisOrder = (dictionary: Dictionary): string[] | null =>
+  intsetOf(dictionary) ?? (dictionary.isHashed ? null : dictionary.entries().map(([member]) => member));
+
 function add(db: Database, key: string, members: readonly string[]): number {
   const target = setAt(db, key);
-  const added = target
-    .mapKeys(members, (member) => target.set(member, '') === undefined)
-    .filter(Boolean).length;
+  const insert = (part: readonly string[]): number =>
+    target.mapKeys(part, (member) => target.set(member, '') === undefined).filter(Boolean).length;
+  const firstText = isReplay(db) ? members.findIndex((member) => !isInteger(member)) : -1;
+  let added = insert(firstText < 0 ? members : members.slice(0, firstText));
+  if (firstText >= 0) {
+    // Redis converts an intset to a listpack, in which later members follow in the order of insertion.
+    const integers = intsetOf(target);
+    if (integers !== null) target.refill(integers);
+    added += insert(members.slice(firstText));
+  }
   if (added > 0) db.changed(key, 'sadd');
   return added;
 }
 
 function remove(db: Database, key: string, members: readonly string[], event: string): number {
-  const removed = setAt(db, key).deleteAll(members);
+  const target = setAt(db, key);
+  // Redis never converts a listpack back to an intset.
+  const losesText =
+    isReplay(db) && !target.isHashed && members.some((member) => !isInteger(member) && has(target, member));
+  const removed = target.deleteAll(members);
+  if (losesText && intsetOf(target) !== null) target.keepInsertionOrder();
   if (removed > 0) db.changed(key, event);
   return removed;
 }

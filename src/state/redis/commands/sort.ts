@@ -8,11 +8,12 @@ import type { Database } from '../database.ts';
 import { keysAt, oneKey, type KeySearch, type KeySpec } from '../key-spec.ts';
 import { parseDouble } from '../../../api/redis/numbers.ts';
 import type { Reply } from '../../../api/redis/reply.ts';
-import { Sorter, type Item } from '../sorter.ts';
+import { partialSort } from '../partial-sort.ts';
+import { compareItems, Sorter, type Item } from '../sorter.ts';
 import { COST, costOfBytes } from '../work.ts';
 import { hashAt } from './hashes.ts';
 import { listAt } from './lists.ts';
-import { membersOf, setAt } from './sets.ts';
+import { isReplay, membersInRedisOrder, membersOf, setAt } from './sets.ts';
 import { sortedSetAt } from './sorted-sets.ts';
 import { collected, stringOrNull } from './strings.ts';
 
@@ -27,6 +28,8 @@ interface Elements {
 interface SortPlan extends Elements {
   /** Returns what an element is sorted by. Null if the elements keep their order. */
   readonly weigh: ((element: string) => Omit<Item, 'value'>) | null;
+  /** Whether different elements can have equal weights. Equal numbers are ordered by their elements instead. */
+  readonly canTie: boolean;
   readonly isDescending: boolean;
   /** The positions in the sorted elements that the result covers. `to` can be infinite. */
   readonly from: number;
@@ -117,11 +120,12 @@ function elementsOf(db: Database, key: string): Elements {
     };
   }
   const members = setAt(db, key);
+  const replayed = isReplay(db) ? membersInRedisOrder(members) : null;
   return {
     size: members.size,
     scan(from, to, isReverse, visit) {
-      if (members.isHashed) return members.scan(from, to, visit);
-      const part = membersOf(members, members.entries()).slice(from, to);
+      if (members.isHashed && replayed === null) return members.scan(from, to, visit);
+      const part = (replayed ?? membersOf(members, members.entries())).slice(from, to);
       for (const member of isReverse ? part.reverse() : part) visit(member);
     },
   };
@@ -149,6 +153,7 @@ function planOf(db: Database, args: Args, mayStore: boolean): SortPlan {
     size,
     scan,
     weigh,
+    canTie: isAlpha && by !== null && !isUnsorted,
     isDescending: isDescending && (weigh !== null || !isSet),
     from,
     to: limit < 0 ? Infinity : from + limit,
@@ -157,12 +162,39 @@ function planOf(db: Database, args: Args, mayStore: boolean): SortPlan {
   };
 }
 
+/** For each element, the number of distinct weights that come before its own. The weights themselves need not fit into memory. */
+function ranksOf(
+  db: Database,
+  { size, scan, isDescending }: SortPlan,
+  weigh: NonNullable<SortPlan['weigh']>,
+): Uint32Array {
+  // The ranks, and the order that `partialSort` computes from them.
+  db.work.memory.use(2 * Uint32Array.BYTES_PER_ELEMENT * size);
+  const sorter = new Sorter(db.newCollection('list'), isDescending);
+  let index = 0;
+  scan(0, size, false, (element) => sorter.add({ ...weigh(element), value: String(index++) }));
+  const ranks = new Uint32Array(size);
+  let rank = 0;
+  let previous: Item | undefined;
+  sorter.drain((item) => {
+    if (previous !== undefined && compareItems(previous, item) !== 0) rank++;
+    ranks[Number(item.value)] = rank;
+    previous = item;
+  });
+  return ranks;
+}
+
 /** Visits the elements that the result covers, in order. */
 function visitSorted(db: Database, plan: SortPlan, visit: (element: string) => void): void {
   const { size, scan, weigh, isDescending } = plan;
   const [from, to] = [Math.min(plan.from, size), Math.min(plan.to, size)];
   if (weigh === null)
     return isDescending ? scan(size - to, size - from, true, visit) : scan(from, to, false, visit);
+  if (plan.canTie && to - from < size && isReplay(db)) {
+    for (const index of partialSort(ranksOf(db, plan, weigh), from, to, db.work))
+      scan(index, index + 1, false, visit);
+    return;
+  }
   const sorter = new Sorter(db.newCollection('list'), isDescending, to);
   // The sorter reverses equal items too, which Redis does not.
   scan(0, size, isDescending && supports(db.context.release, 'faithfulReplay'), (element) => {

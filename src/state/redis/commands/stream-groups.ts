@@ -336,7 +336,10 @@ function xclaim(db: Database, args: Args): Reply {
     else fail(`Unrecognized XCLAIM option '${args[at]}'`);
   }
   // Redis replicates each entry of XREADGROUP as XCLAIM, and version 7.2 omits the count from which the lag is computed.
-  if (db.isImport && lastId > group.lastId && lastId === ids[0]) advance(stream, group, lastId);
+  // Such a delivery is always the first, unlike that of a client's own XCLAIM with LASTID.
+  const isDelivery =
+    db.isImport && lastId === ids[0] && (retries === 1 || !supports(db.context.release, 'faithfulReplay'));
+  if (isDelivery && lastId > group.lastId) advance(stream, group, lastId);
   else if (lastId > group.lastId) group.lastId = lastId;
   const consumer = consumerOf(db, key, stream, group, consumerName);
   const claimed = ids.flatMap((id) => {
