@@ -68,9 +68,9 @@ spec:
           env:
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: KVRAFT_SERVERS, value: 'kvraft.$(POD_NAMESPACE).svc:8000' }
-            # Without users, the cluster secret is the credential that protected mode accepts.
-            - name: KVRAFT_CLUSTER_SECRET
-              valueFrom: { secretKeyRef: { name: 'kvraft', key: cluster-secret } }
+            - { name: KVRAFT_USER, value: 'admin' }
+            - name: KVRAFT_PASSWORD
+              valueFrom: { secretKeyRef: { name: 'kvraft', key: 'admin' } }
           resources:
             limits:
               memory: 512Mi

@@ -1,8 +1,10 @@
 # Generated from helm/kvraft by npm run manifests.
 #
 # Three servers on three nodes. Set your image name, then run:
-#   kubectl create secret generic kvraft --from-literal=cluster-secret="$(openssl rand -base64 32)"
+#   kubectl create secret generic kvraft --from-literal=cluster-secret="$(openssl rand -base64 32)" \
+#     --from-literal=admin="$(openssl rand -hex 16)" --from-literal=default="$(openssl rand -hex 16)"
 #   kubectl apply --filename deploy/kubernetes.yaml
+# Applications log in as the user default, whose password is under that name in the Secret.
 
 # Only servers may connect to the peer port.
 apiVersion: networking.k8s.io/v1
@@ -50,6 +52,49 @@ metadata:
     app: kvraft
     app.kubernetes.io/instance: kvraft
     app.kubernetes.io/name: kvraft
+---
+# The leader applies changes to this file and to the passwords without a restart.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: kvraft-users
+  labels:
+    app: kvraft
+    app.kubernetes.io/instance: kvraft
+    app.kubernetes.io/name: kvraft
+data:
+  users.json: |
+    {
+      "required": true,
+      "roles": [
+        {
+          "name": "all-keys",
+          "read": [
+            ""
+          ],
+          "write": [
+            ""
+          ]
+        }
+      ],
+      "users": [
+        {
+          "name": "admin",
+          "passwordFile": "/etc/kvraft-passwords/admin",
+          "roles": [
+            "admin"
+          ]
+        },
+        {
+          "name": "default",
+          "passwordFile": "/etc/kvraft-passwords/default",
+          "roles": [
+            "all-keys"
+          ]
+        }
+      ]
+    }
+
 ---
 # The servers read the number of replicas to add and remove members. Before they bootstrap a cluster, they
 # check that no former pod has left a volume.
@@ -215,6 +260,7 @@ spec:
             - $(POD_NAME).kvraft-servers.$(POD_NAMESPACE).svc
             - --template=/etc/kvraft/template.json
             - --service-account=/etc/kvraft/kubernetes
+            - --users=/etc/kvraft/users.json
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
@@ -250,6 +296,7 @@ spec:
               memory: 2Gi
           volumeMounts:
             - { name: config, mountPath: /etc/kvraft, readOnly: true }
+            - { name: passwords, mountPath: /etc/kvraft-passwords, readOnly: true }
             - { name: data, mountPath: /var/lib/kvraft }
       volumes:
         - name: config
@@ -267,6 +314,12 @@ spec:
               - configMap:
                   name: kube-root-ca.crt
                   items: [{ key: ca.crt, path: kubernetes/ca.crt }]
+              - configMap: { name: kvraft-users }
+        - name: passwords
+          projected:
+            defaultMode: 288 # 0440
+            sources:
+              - secret: { name: 'kvraft' }
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

@@ -13,13 +13,22 @@ const { values: options } = parseArgs({
   options: { check: { type: 'boolean' }, helm: { type: 'string', default: 'helm' } },
 });
 
+/** A published file cannot contain generated passwords, so they come from the Secret that the user creates anyway. */
+const auth = {
+  ...{ enabled: true, secretName: 'kvraft' },
+  roles: { 'all-keys': { read: [''], write: [''] } },
+  users: { default: { roles: ['all-keys'] } },
+};
+
 const manifests = {
   'kubernetes.yaml': {
     args: [],
     about: [
       'Three servers on three nodes. Set your image name, then run:',
-      '  kubectl create secret generic kvraft --from-literal=cluster-secret="$(openssl rand -base64 32)"',
+      '  kubectl create secret generic kvraft --from-literal=cluster-secret="$(openssl rand -base64 32)" \\',
+      '    --from-literal=admin="$(openssl rand -hex 16)" --from-literal=default="$(openssl rand -hex 16)"',
       '  kubectl apply --filename deploy/kubernetes.yaml',
+      'Applications log in as the user default, whose password is under that name in the Secret.',
     ],
   },
   'kubernetes-backup.yaml': {
@@ -32,7 +41,7 @@ const manifests = {
   'kubernetes-continuous-backup.yaml': {
     args: [
       '--set',
-      'backup.enabled=true,backup.continuous.enabled=true',
+      'backup.enabled=true,backup.continuous.enabled=true,backup.user=admin',
       '--show-only',
       'templates/backup.yaml',
     ],
@@ -49,6 +58,7 @@ for (const [name, { args, about }] of Object.entries(manifests)) {
     'template',
     'kvraft',
     join(deploy, 'helm', 'kvraft'),
+    `--set-json=auth=${JSON.stringify(auth)}`,
     ...args,
   ]);
   const head = ['Generated from helm/kvraft by npm run manifests.', '', ...about].map((line) => `# ${line}`);

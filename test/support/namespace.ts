@@ -1,5 +1,9 @@
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
 import type { StatusRow } from '#dist/server/status/status.js';
 import type { Kubelet, RunningPod } from './kubelet.ts';
 import type { Kubernetes } from './kubernetes.ts';
@@ -75,6 +79,22 @@ export class Namespace {
     const { code, output } = await this.#kubelet.exec(this.server(at), ...command);
     assert.equal(code, 0, output);
     return output;
+  }
+
+  /** The password of a user in the pod of a server, or null if the pod has none. */
+  passwordOf(user: string, at: number): string | null {
+    const directory = this.server(at).mounts.get('/etc/kvraft-passwords');
+    if (directory === undefined || !existsSync(join(directory, user))) return null;
+    return readFileSync(join(directory, user), 'utf8');
+  }
+
+  /** Like `run`, but logs in as the user if the pod has its password. */
+  async runAs(user: string, at: number, ...command: readonly string[]): Promise<string> {
+    const password = this.passwordOf(user, at);
+    if (password === null) return this.run(at, ...command);
+    const script = `${this.#kubelet.shellOf(this.server(at))} KVRAFT_USER=${user} "$@"`;
+    const args = ['-c', script, 'sh', `KVRAFT_PASSWORD=${password}`, ...command];
+    return (await promisify(execFile)('sh', args)).stdout;
   }
 
   /** Waits until `count` pods are ready and vote, none of them `replaced`. Returns the members of the cluster. */

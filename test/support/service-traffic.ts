@@ -12,7 +12,7 @@ const LAG_MS = 2_000;
 const PAUSE_MS = 20;
 
 /**
- * Writes over HTTP through a stand-in for the Service `kvraft` while `work` runs, without retries. One client
+ * Writes over HTTP as `default` through a stand-in for the Service `kvraft` while `work` runs, without retries. One client
  * connects for each request, and two keep their connections. Returns the number of writes and their failures.
  */
 export async function writeDuring(
@@ -22,6 +22,7 @@ export async function writeDuring(
 ): Promise<{ readonly writes: number; readonly failures: readonly string[] }> {
   const lastReadyMs = new Map<RunningPod, number>();
   const failures: string[] = [];
+  const auth = `default:${namespace.passwordOf('default', 0)}`;
   let [writes, connections] = [0, 0];
   const route: LookupFunction = (_, options, done) => {
     const nowMs = performance.now();
@@ -31,7 +32,7 @@ export async function writeDuring(
   };
   const write = async (agent: Agent): Promise<void> => {
     const host = `kvraft.${namespace.name}.svc`;
-    const sent = request({ host, port, agent, lookup: route, method: 'PUT', path: '/v1/keys/traffic' });
+    const sent = request({ host, port, agent, auth, lookup: route, method: 'PUT', path: '/v1/keys/traffic' });
     const [response] = (await once(sent.end(String(writes++)), 'response')) as [IncomingMessage];
     const body = await text(response);
     if ((response.statusCode ?? 500) >= 300) throw new Error(body);

@@ -77,12 +77,15 @@ tls:
   clientSecretName: ''
 
 auth:
-  # Whether to create the user admin, and the roles and users below. Without users, the servers refuse applications
-  # in other pods, unless config.protectedMode is false.
+  # Whether to create the user admin, and the roles and users below.
   enabled: false
+  # Without enabled, whether a new cluster gets the users admin and default, with passwords in the Secret
+  # <name>-credentials. It gets none with config.protectedMode=false or tls.clientCertAuth.
+  generate: true
   # Whether clients must log in. Until all clients have credentials, set it and config.protectedMode to false.
   required: true
-  # A Secret with the password of each user, under the user's name.
+  # With enabled, a Secret with the password of each user, under the user's name. By default, the chart generates one.
+  # Argo CD and helm template need your own, because they would generate new passwords each time.
   secretName: ''
   # For example, shop: { read: [config/], write: [sessions/], deny: [flushall] }, or offsite: { backup: true }
   # A role can also allow administrative Redis commands, and have ACL rules: { allow: [latency], rules: ['~app:*', +@read] }
@@ -156,7 +159,7 @@ backup:
     # The interval between snapshots, and the number of days that stay restorable.
     every: 24h
     keepDays: 7
-  # With auth, the user that takes the backups. The chart creates it with only the backup permission, unless it is admin.
+  # With users, the one that takes the backups. The chart creates it with only the backup permission, unless it is admin.
   # auth.secretName needs its password. The default is backup for continuous backups, and otherwise admin.
   user: ''
   # The age public keys (age1...) to which backups are encrypted.
@@ -183,8 +186,8 @@ backup:
     requests: { cpu: 100m, memory: 256Mi }
     limits: { memory: 512Mi }
 
-# Requires the Prometheus Operator. With auth, the Secret needs a password for the user prometheus.
-# Without auth, Prometheus has no login, so set config.publicMetrics too.
+# Requires the Prometheus Operator. auth.secretName needs a password for the user prometheus.
+# Without users, Prometheus has no login, so set config.publicMetrics too.
 serviceMonitor:
   enabled: false
   interval: 30s

@@ -20,7 +20,7 @@ export interface ChartUsers {
 export class PodUsers implements UserSource {
   readonly purpose = 'update the users';
   readonly refusal = protectedModeText(
-    'Set the Helm values auth.enabled and auth.secretName',
+    'Set the Helm value auth.enabled',
     'set config.protectedMode=false, or the variable KVRAFT_PROTECTED_MODE=false',
   );
   readonly everyMs: number;

@@ -446,7 +446,7 @@ const API = `
     response.writeHead(isScale ? 200 : 404).end(JSON.stringify(isScale ? { kind: 'Scale', spec: { replicas: 1 } } : missing));
   }).listen(6443, '127.0.0.1', () => console.log('open'));`;
 
-test('a pod of the chart is closed and ready, and admits the backup', { skip }, async (t) => {
+test('a pod without users is closed and ready, and admits the backup', { skip }, async (t) => {
   const site = new Site(t);
   const manifest = (name: string) =>
     parseAllDocuments(readFileSync(join(root, 'deploy', name), 'utf8')).at(-1) ?? assert.fail(name);
@@ -469,10 +469,6 @@ test('a pod of the chart is closed and ready, and admits the backup', { skip }, 
     ...all(/protected mode.*auth\.enabled.*config\.protectedMode=false/, 8_000, 8_100),
     9_000: NO_SECRET,
   });
-  assert.match(
-    String(manifest('kubernetes-backup.yaml')),
-    /name: KVRAFT_CLUSTER_SECRET\s.*key: cluster-secret/s,
-  );
   await site.run(
     `KVRAFT_CLUSTER_SECRET=$(cat secret) KVRAFT_SERVERS=${SERVER}:8000 kvraft backup one.kvb`,
     STRANGER,

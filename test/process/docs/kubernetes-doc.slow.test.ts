@@ -8,6 +8,7 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { Redis } from 'ioredis';
 import { programVersion } from '#dist/common/program-version.js';
 import { busyPlan, faults, isFromPod, type ApiProxy, type FaultPlan } from '../../support/api-proxy.ts';
 import { Authority } from '../../support/common/tls/authority.ts';
@@ -37,9 +38,13 @@ let kubelet: Kubelet;
 let proxy: ApiProxy;
 
 /** A namespace with a shell. The election timeout is long, so that a busy machine causes no election. */
-async function createSite(name: string, secrets: Record<string, Record<string, string>> = {}) {
+async function createSite(
+  name: string,
+  secrets: Record<string, Record<string, string>> = {},
+  more: object = {},
+) {
   const [client, http = 0, peer] = await freePorts(3);
-  const values = { ports: { client, http, peer }, config: { electionTimeoutMs: 2_000 } };
+  const values = { ports: { client, http, peer }, config: { electionTimeoutMs: 2_000 }, ...more };
   const namespace = await Namespace.create({ kubernetes, kubelet }, name, secrets);
   const directory = join(folder, name);
   mkdirSync(directory);
@@ -52,15 +57,15 @@ async function createSite(name: string, secrets: Record<string, Record<string, s
 }
 
 /** Follows the installation, and stores a key. */
-async function install(name: string): Promise<Awaited<ReturnType<typeof createSite>>> {
-  const site = await createSite(name);
+async function install(name: string, values: object = {}): Promise<Awaited<ReturnType<typeof createSite>>> {
+  const site = await createSite(name, {}, values);
   await site.follow('Install');
-  await site.namespace.run(0, 'kvraft', 'put', 'config/greeting', 'hello');
+  await site.namespace.runAs('default', 0, 'kvraft', 'put', 'config/greeting', 'hello');
   return site;
 }
 
 const assertKept = async (namespace: Namespace, at: number): Promise<void> =>
-  assert.match(await namespace.run(at, 'kvraft', 'get', 'config/greeting'), /hello/);
+  assert.match(await namespace.runAs('default', at, 'kvraft', 'get', 'config/greeting'), /hello/);
 
 const isRunning = ({ process }: RunningPod): boolean =>
   process?.exitCode === null && process.signalCode === null;
@@ -89,8 +94,47 @@ describe('docs/kubernetes.md', { skip, concurrency: 3 }, () => {
     rmSync(folder, { recursive: true });
   });
 
+  test('a new cluster is closed, and keeps the generated passwords that its notes show', async () => {
+    const [client, http, peer, redis = 0] = await freePorts(4);
+    const values = { replicas: 1, ports: { client, http, peer, redis } };
+    await using site = await createSite('generated', {}, values);
+    const { namespace, shell } = site;
+    await site.follow('Install');
+    await assert.rejects(namespace.run(0, 'kvraft', 'get', 'greeting'), /authenticat/);
+    const notes = await namespace.helm('get', 'notes', 'kvraft');
+    assert.doesNotMatch(notes, /WARNING/);
+    assert.ok(notes.includes(blocksUnder('Install', 'yaml')[0]!.replaceAll(/^(?=.)/gm, '  ')), notes);
+    const [lookUp, logIn] = notes.match(/^ {2}(password=|echo ).*/gm) ?? [];
+    const password = await shell(`${lookUp}; printf %s "$password"`);
+    await shell(logIn?.replace(' --namespace generated', ''), { password });
+
+    // Most Redis clients are given only a password.
+    const application = new Redis({ host: namespace.server(0).ip, port: redis, password });
+    assert.equal(await application.incr('visits').finally(() => application.disconnect()), 1);
+
+    const passwords = async (): Promise<Record<string, string>> =>
+      JSON.parse(
+        await namespace.kubectl('get', 'secret', 'kvraft-credentials', '--output=jsonpath={.data}'),
+      ) as Record<string, string>;
+    const first = await passwords();
+    await shell(blocksUnder('Backups')[0]);
+    const { backup, ...kept } = await passwords();
+    assert.deepEqual(kept, first);
+    assert.equal(new Set([backup, ...Object.values(kept)].filter(Boolean)).size, 3);
+
+    const old = namespace.servers;
+    await namespace.helm('uninstall', 'kvraft');
+    // No garbage collector runs here.
+    await namespace.kubectl('delete', 'pod', 'kvraft-0', '--wait=false');
+    await kubelet.until('the pod has stopped', () => !old.some(isRunning));
+    await namespace.helm('install', 'kvraft', chart, ...valueArguments(site.values));
+    await namespace.settled(1, old);
+    assert.equal(namespace.passwordOf('default', 0), password);
+    assert.match(await namespace.runAs('default', 0, 'kvraft', 'get', 'greeting'), /hello/);
+  });
+
   test('a running cluster gets TLS, users and continuous backups', async () => {
-    await using site = await install('secure');
+    await using site = await install('secure', { auth: { generate: false } });
     const { namespace, directory, shell } = site;
     const authority = await Authority.create(directory);
     const files = await authority.issue('tls', {
@@ -180,7 +224,7 @@ describe('docs/kubernetes.md', { skip, concurrency: 3 }, () => {
       () => /cannot stop yet/.test(last.log) || !isRunning(last),
     );
     assert.ok(isRunning(last), 'the pod that the quorum depends on keeps running');
-    await namespace.run(1, 'kvraft', 'put', 'during', 'the upgrade');
+    await namespace.runAs('default', 1, 'kvraft', 'put', 'during', 'the upgrade');
 
     await site.follow('If a pod is down');
     assert.deepEqual(await namespace.settled(3, old), [0, 1, 2]);
@@ -267,6 +311,10 @@ describe('docs/kubernetes.md', { skip, concurrency: 3 }, () => {
     assert.deepEqual(await namespace.settled(3, old), [0, 1, 2]);
     assert.deepEqual(await namespace.claims(), claims);
     await assertKept(namespace, 0);
+
+    // With the new defaults too, an existing cluster gets no users.
+    await namespace.helm('upgrade', 'db', chart, ...values);
+    assert.doesNotMatch(await namespace.helm('get', 'manifest', 'db'), /db-credentials|--users/);
   });
 
   test('dependencies have names of their own, unless 0.3.0 has installed them', released, async () => {
@@ -299,6 +347,6 @@ describe('docs/kubernetes.md', { skip, concurrency: 3 }, () => {
     await namespace.helm('install', 'new', parent, ...valuesWith({}));
     await running('new-jobs-0', 'new-kvraft-0', 'old-0', 'old-jobs-0');
     await assertKept(namespace, 2);
-    for (const at of [0, 1, 3]) await assert.rejects(assertKept(namespace, at));
+    for (const at of [0, 1, 3]) await assert.rejects(assertKept(namespace, at), /not found/);
   });
 });

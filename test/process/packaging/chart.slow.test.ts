@@ -16,6 +16,7 @@ type Container = Readonly<Record<'env' | 'volumeMounts', readonly object[]>>;
 
 interface Manifest {
   readonly kind: string;
+  readonly data?: Strings;
   readonly metadata: { readonly name: string; readonly labels: Strings; readonly annotations: Strings };
   readonly spec: {
     readonly template: {
@@ -102,6 +103,32 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
     }
   });
 
+  test('generates the passwords of a new cluster, unless its clients have another way in', async () => {
+    const generatedFor = async (values: object): Promise<string> => {
+      const secret = (await manifestsOf(values)).find(({ metadata }) => metadata.name === 'db-credentials');
+      return Object.keys(secret?.data ?? {}).join();
+    };
+    const users = { ada: { roles: [] }, bot: { roles: [], password: false } };
+    for (const [values, names] of [
+      [{}, 'admin,default'],
+      [{ serviceMonitor: { enabled: true } }, 'admin,default,prometheus'],
+      [{ auth: { enabled: true, users } }, 'ada,admin'],
+      [{ auth }, ''],
+      [{ auth: { generate: null } }, ''],
+      [{ config: { protectedMode: false } }, ''],
+      [{ tls: { ...tls, clientCertAuth: true } }, ''],
+    ] as const)
+      assert.equal(await generatedFor(values), names, JSON.stringify(values));
+  });
+
+  test('gives the backup the cluster secret if there are no users', async () => {
+    const specOf = await render({ auth: { generate: false }, backup: { enabled: true } });
+    assert.match(
+      JSON.stringify(specOf('Deployment').template),
+      /"KVRAFT_CLUSTER_SECRET".*"key":"cluster-secret"/,
+    );
+  });
+
   test('a role keeps its Redis commands and rules', async () => {
     const shop = { deny: ['keys'], allow: ['latency'], rules: ['%R~*:totals', '&news', '+@read', '-scan'] };
     const values = valueArguments({ auth: { ...auth, roles: { shop } } });
@@ -142,7 +169,6 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
       [{ networkPolicy: { clients: [{ matchLabels: {} }] } }, /networkPolicy\/clients\/0/],
       [{ tls: { enabled: true } }, /requires tls.secretName/],
       [{ tls: { clientCertAuth: true } }, /no effect without tls.enabled/],
-      [{ auth: { enabled: true } }, /requires auth.secretName/],
       [{ auth: { users: { ada: { roles: [] } } } }, /no effect without auth.enabled/],
       [
         { auth: { ...auth, users: { ada: { roles: ['shop'] } } } },
@@ -154,7 +180,7 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
       ],
       [{ backup: { every: 'hourly' } }, /backup\/every/],
       [{ backup: { continuous: { enabled: true } } }, /without backup\.enabled/],
-      [{ backup: { user: 'saver' } }, /without auth\.enabled/],
+      [{ auth: { generate: false }, backup: { user: 'saver' } }, /without auth\.enabled/],
       [{ auth: { ...auth, roles: { shop: {} } }, backup: { enabled: true, user: 'shop' } }, /name is taken/],
     ];
     for (const [values, reason] of mistakes) await assert.rejects(render(values), { stderr: reason });
@@ -347,10 +373,13 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
   test('refuses values whose clients protected mode would shut out, and opens nothing by itself', async () => {
     const serviceMonitor = { enabled: true };
     const optional = { ...auth, required: false };
-    await assert.rejects(render({ serviceMonitor }), { stderr: /config\.publicMetrics=true/ });
+    await assert.rejects(render({ serviceMonitor, auth: { generate: false } }), {
+      stderr: /config\.publicMetrics=true/,
+    });
     await assert.rejects(render({ auth: optional }), { stderr: /config\.protectedMode=false/ });
     for (const [values, expected] of [
       [{ serviceMonitor, config: { publicMetrics: true } }, [true, true]],
+      [{ serviceMonitor }, [true, false]],
       [{ serviceMonitor, auth }, [true, false]],
       [{ serviceMonitor, tls: { ...tls, clientCertAuth: true } }, [true, false]],
       [{ serviceMonitor, config: { protectedMode: false } }, [false, false]],

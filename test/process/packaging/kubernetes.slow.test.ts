@@ -83,7 +83,7 @@ describe('Kubernetes', { skip }, () => {
     { skip: whyNotBuildable(RELEASE_2) || whyNotBuildable(RELEASE_6) },
     async () => {
       await using namespace = await Namespace.create({ kubernetes, kubelet }, 'plain', {
-        kvraft: clusterSecret(),
+        kvraft: { ...clusterSecret(), admin: 'admin secret', default: 'default secret' },
       });
       const [client, http, peer] = await freePorts(3);
       const ports: Record<string, number | undefined> = { 8000: client, 8100: http, 9000: peer };
@@ -92,7 +92,8 @@ describe('Kubernetes', { skip }, () => {
           .map((name) => readFileSync(join(build, 'deploy', name), 'utf8'))
           .join('---\n')
           .replaceAll(/\b(8000|8100|9000)\b/g, (port) => String(ports[port]));
-      const valueIn = (at: number): Promise<string> => namespace.run(at, 'kvraft', 'get', 'greeting');
+      const valueIn = (at: number): Promise<string> =>
+        namespace.runAs('default', at, 'kvraft', 'get', 'greeting');
 
       // A rolling upgrade is possible only from release 6.
       images['kvraft'] = await releasedBuild(RELEASE_6);
@@ -104,6 +105,10 @@ describe('Kubernetes', { skip }, () => {
       await kubernetes.apply(namespace.name, manifestOf(root));
       assert.deepEqual(await namespace.settled(3, oldPods), [0, 1, 2], 'no member was removed or rebuilt');
       assert.deepEqual(await namespace.claims(), oldClaims);
+      await kubelet.until('the users exist', () =>
+        namespace.servers.some(({ log }) => log.includes('roles are up to date')),
+      );
+      await assert.rejects(namespace.run(0, 'kvraft', 'get', 'greeting'), /authenticat/);
       assert.match(await valueIn(0), /hello/);
 
       const [first] = namespace.servers;
@@ -115,7 +120,10 @@ describe('Kubernetes', { skip }, () => {
       assert.deepEqual(await namespace.claims(), oldClaims);
       assert.match(await valueIn(2), /hello/);
 
-      const values = valueArguments({ ports: { client, http, peer } });
+      const values = valueArguments({
+        ports: { client, http, peer },
+        auth: { enabled: true, secretName: 'kvraft' },
+      });
       const adopt = ['--take-ownership', '--force-conflicts'];
       await namespace.helm('install', 'kvraft', chart, ...adopt, ...values);
       assert.deepEqual(await namespace.claims(), oldClaims);
@@ -135,13 +143,13 @@ describe('Kubernetes', { skip }, () => {
 
       // The documented procedure for the loss of all servers.
       const rescue = join(directory, 'rescue.kvb');
-      await namespace.run(2, 'kvraft', 'backup', rescue);
+      await namespace.runAs('admin', 2, 'kvraft', 'backup', rescue);
       await namespace.kubectl('scale', 'statefulset', 'kvraft', '--replicas=0');
       await namespace.kubectl('delete', 'pvc', '--selector', 'app=kvraft');
       await namespace.kubectl('scale', 'statefulset', 'kvraft', '--replicas=1');
       await namespace.settled(1);
-      await namespace.run(0, 'kvraft', 'restore', rescue);
-      assert.match(await valueIn(0), /hello/);
+      await namespace.runAs('admin', 0, 'kvraft', 'restore', rescue);
+      assert.match(await namespace.runAs('admin', 0, 'kvraft', 'get', 'greeting'), /hello/);
     },
   );
 

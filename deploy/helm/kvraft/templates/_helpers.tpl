@@ -58,6 +58,45 @@ annotations:
 {{- if and .Values.tls.enabled (ne .Values.tls.mode "allow") }}true{{ end }}
 {{- end }}
 
+{{/*
+Not empty if the chart declares users. Without auth.enabled, it does so for a new cluster that no application could use
+otherwise, and then keeps them. It leaves other clusters alone, because it would overwrite the password of their admin.
+*/}}
+{{- define "kvraft.hasUsers" -}}
+{{- if .Values.auth.enabled }}true
+{{- else if .Values.auth.generate }}
+{{- $name := include "kvraft.fullname" . }}
+{{- $servers := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | default dict }}
+{{- $hasGenerated := or (include "kvraft.generatedSecret" . | fromJson) (dig "metadata" "annotations" "kvraft/generated-passwords" "" $servers) }}
+{{- $isClosed := and (dig "protectedMode" true (.Values.config | default dict)) .Values.auth.required (not .Values.tls.clientCertAuth) }}
+{{- if or $hasGenerated (and $isClosed (not $servers) (not (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name)))) }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Not empty if the chart generates the passwords of its users. */}}
+{{- define "kvraft.generatesPasswords" -}}
+{{- if not (and .Values.auth.enabled .Values.auth.secretName) }}{{ include "kvraft.hasUsers" . }}{{ end }}
+{{- end }}
+
+{{/* The name of the Secret with the passwords. */}}
+{{- define "kvraft.passwordsName" -}}
+{{- and .Values.auth.enabled .Values.auth.secretName | default (print (include "kvraft.fullname" .) "-credentials") }}
+{{- end }}
+
+{{/* The entries of the Secret that the chart has generated earlier, as JSON. */}}
+{{- define "kvraft.generatedSecret" -}}
+{{- $secret := lookup "v1" "Secret" .Release.Namespace (include "kvraft.passwordsName" .) | default dict }}
+{{- $isOwn := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $secret) .Release.Name }}
+{{- $isOwn | ternary ($secret.data | default dict) dict | toJson }}
+{{- end }}
+
+{{/* The names of the declared users that have a password, separated by spaces. */}}
+{{- define "kvraft.passwordUsers" -}}
+{{- range (index (include (print .Template.BasePath "/users.yaml") . | fromYaml).data "users.json" | fromJson).users }}
+{{- if .passwordFile }}{{ .name }} {{ end }}
+{{- end }}
+{{- end }}
+
 {{/* Not empty if backups are continuous. After helm upgrade --reuse-values, backup.continuous can be missing. */}}
 {{- define "kvraft.backupIsContinuous" -}}
 {{- if (.Values.backup.continuous).enabled }}true{{ end }}

@@ -87,10 +87,10 @@ spec:
             - { name: KVRAFT_KEY, value: /etc/kvraft/tls.key }
             {{- end }}
             {{- end }}
-            {{- if .Values.auth.enabled }}
+            {{- if include "kvraft.hasUsers" . }}
             - { name: KVRAFT_USER, value: {{ quote $user }} }
             - name: KVRAFT_PASSWORD
-              valueFrom: { secretKeyRef: { name: {{ .Values.auth.secretName | quote }}, key: {{ quote $user }} } }
+              valueFrom: { secretKeyRef: { name: {{ include "kvraft.passwordsName" . | quote }}, key: {{ quote $user }} } }
             {{- else }}
             # Without users, the cluster secret is the credential that protected mode accepts.
             - name: KVRAFT_CLUSTER_SECRET

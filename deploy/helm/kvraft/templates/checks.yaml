@@ -1,5 +1,6 @@
 {{- /* The checks that involve several values, which values.schema.json cannot explain. */ -}}
 {{- $fullname := include "kvraft.fullname" . }}
+{{- $hasUsers := include "kvraft.hasUsers" . }}
 {{- if not (regexMatch "^[a-z]([a-z0-9-]{0,43}[a-z0-9])?$" $fullname) }}
 {{- fail (printf "the name %s must start with a letter, and have at most 45 lowercase letters, digits and hyphens: change the release name, or set fullnameOverride" $fullname) }}
 {{- end }}
@@ -70,7 +71,7 @@
 {{- if and (include "kvraft.backupIsContinuous" .) (not .Values.backup.enabled) }}
 {{- fail "backup.continuous.enabled has no effect without backup.enabled" }}
 {{- end }}
-{{- if and .Values.backup.user (not .Values.auth.enabled) }}
+{{- if and .Values.backup.user (not $hasUsers) }}
 {{- fail "backup.user has no effect without auth.enabled" }}
 {{- end }}
 
@@ -84,9 +85,6 @@
 {{- end }}
 
 {{- with .Values.auth }}
-{{- if and .enabled (not .secretName) }}
-{{- fail "auth.enabled requires auth.secretName: a Secret with the password of admin and of each other user" }}
-{{- end }}
 {{- if and (not .enabled) (or .users .roles) }}
 {{- fail "auth.users and auth.roles have no effect without auth.enabled" }}
 {{- end }}
@@ -107,10 +105,10 @@
 
 {{- $config := .Values.config | default dict }}
 {{- if dig "protectedMode" true $config }}
-{{- if and .Values.auth.enabled (not .Values.auth.required) }}
+{{- if and $hasUsers (not .Values.auth.required) }}
 {{- fail "auth.required=false needs config.protectedMode=false, or the servers refuse applications, Prometheus and the backup even with their passwords: set that too, or remove auth.required" }}
 {{- end }}
-{{- if and .Values.serviceMonitor.enabled (not (or .Values.auth.enabled .Values.tls.clientCertAuth $config.publicMetrics)) }}
+{{- if and .Values.serviceMonitor.enabled (not (or $hasUsers .Values.tls.clientCertAuth $config.publicMetrics)) }}
 {{- fail "serviceMonitor.enabled needs auth.enabled, or config.publicMetrics=true to serve the metrics without a login" }}
 {{- end }}
 {{- end }}

@@ -1,7 +1,7 @@
 {{- if .Values.serviceMonitor.enabled }}
 {{- $fullname := include "kvraft.fullname" . }}
 {{- $tls := .Values.tls }}
-{{- if .Values.auth.enabled }}
+{{- if include "kvraft.hasUsers" . }}
 # A ServiceMonitor can take a user name only from a Secret.
 apiVersion: v1
 kind: Secret
@@ -37,9 +37,9 @@ spec:
         keySecret: { name: {{ $client }}, key: tls.key }
         {{- end }}
       {{- end }}
-      {{- if .Values.auth.enabled }}
+      {{- if include "kvraft.hasUsers" . }}
       basicAuth:
         username: { name: {{ $fullname }}-prometheus, key: username }
-        password: { name: {{ .Values.auth.secretName | quote }}, key: prometheus }
+        password: { name: {{ include "kvraft.passwordsName" . | quote }}, key: prometheus }
       {{- end }}
 {{- end }}

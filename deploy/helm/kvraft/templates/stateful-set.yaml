@@ -1,9 +1,11 @@
 {{- $name := include "kvraft.fullname" . }}
+{{- $annotations := dict "kvraft/chart" .Chart.Name }}
+{{- if include "kvraft.generatesPasswords" . }}{{ $_ := set $annotations "kvraft/generated-passwords" "true" }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name | quote }}
-  {{- include "kvraft.metadata" (dict "root" . "annotations" (merge (dict "kvraft/chart" .Chart.Name) (.Values.statefulSetAnnotations | default dict))) | nindent 2 }}
+  {{- include "kvraft.metadata" (dict "root" . "annotations" (merge $annotations (.Values.statefulSetAnnotations | default dict))) | nindent 2 }}
 spec:
   serviceName: {{ $name }}-servers
   replicas: {{ int .Values.replicas }}
@@ -46,7 +48,7 @@ spec:
             - $(POD_NAME).{{ $name }}-servers.$(POD_NAMESPACE).svc
             - --template=/etc/kvraft/template.json
             - --service-account=/etc/kvraft/kubernetes
-            {{- if .Values.auth.enabled }}
+            {{- if include "kvraft.hasUsers" . }}
             - --users=/etc/kvraft/users.json
             {{- end }}
           env:
@@ -90,7 +92,7 @@ spec:
           {{- end }}
           volumeMounts:
             - { name: config, mountPath: /etc/kvraft, readOnly: true }
-            {{- if .Values.auth.enabled }}
+            {{- if include "kvraft.hasUsers" . }}
             - { name: passwords, mountPath: /etc/kvraft-passwords, readOnly: true }
             {{- end }}
             - { name: data, mountPath: /var/lib/kvraft }
@@ -124,13 +126,13 @@ spec:
                     - { key: {{ . }}, path: tls/{{ . }} }
                     {{- end }}
               {{- end }}
-              {{- if .Values.auth.enabled }}
+              {{- if include "kvraft.hasUsers" . }}
               - configMap: { name: {{ $name }}-users }
         - name: passwords
           projected:
             defaultMode: 288 # 0440
             sources:
-              - secret: { name: {{ .Values.auth.secretName | quote }} }
+              - secret: { name: {{ include "kvraft.passwordsName" . | quote }} }
               {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}

@@ -1,4 +1,4 @@
-{{- if .Values.auth.enabled }}
+{{- if include "kvraft.hasUsers" . }}
 {{- $fullname := include "kvraft.fullname" . }}
 {{- $declared := dict "admin" (dict "roles" (list "admin")) }}
 {{- if .Values.serviceMonitor.enabled }}
@@ -8,6 +8,10 @@
 {{- $_ := set $declared $name $user }}
 {{- end }}
 {{- $declaredRoles := deepCopy .Values.auth.roles }}
+{{- if not .Values.auth.enabled }}
+{{- $_ := set $declared "default" (dict "roles" (list "all-keys")) }}
+{{- $_ := set $declaredRoles "all-keys" (dict "read" (list "") "write" (list "")) }}
+{{- end }}
 {{- $backupUser := include "kvraft.backupUser" . }}
 {{- if and .Values.backup.enabled (ne $backupUser "admin") }}
 {{- if or (hasKey $declared $backupUser) (hasKey $declaredRoles $backupUser) }}
