@@ -146,11 +146,14 @@ export const invocations: readonly Invocation[] = [
   local('completion', 'bash'),
 ];
 
-/** The commands that need a home directory, systemd or a cluster from `init --secure`. `test/process/docs/` runs them. */
+/**
+ * The commands that need a home directory, systemd, a cluster from `init --secure` or replicas of `redis-server`. `test/process/docs/` and
+ * `test/third-party/redis/` run them.
+ */
 export const productionCommands = [
   ...['context add', 'context use', 'context remove', 'install', 'adopt', 'member replace', 'app add'],
   ...['app list', 'app remove', 'cert list', 'token save'],
-  ...['cert renew', 'cert rotate-ca', 'secret rotate', 'token recover'],
+  ...['cert renew', 'cert rotate-ca', 'secret rotate', 'token recover', 'detach', 'settle'],
 ];
 
 /** All commands that run without a subcommand, by their full names. */

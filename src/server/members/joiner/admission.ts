@@ -52,7 +52,7 @@ export async function requestIdentity(ask: Ask, server: number): Promise<JoinAns
   if (answer === null) return { state: 'not-yet', reason: 'the server is still starting' };
   if ('state' in Object(answer)) return answer as JoinAnswer;
   const message =
-    'the contacted server does not support --join, because it uses the primary-backup engine. Start the new server with a configuration file';
+    'the contacted server does not support --join, because it is too old or uses the primary-backup engine. Start the new server with a configuration file';
   throw new KvraftError('UNSUPPORTED_VERSION', message);
 }
 
