@@ -53,7 +53,25 @@ interface Versioned {
   readonly version?: number;
 }
 
-export type UserChange = Versioned & PlainChange;
+interface Consent {
+  /** Accepts that users gain what a role has withheld from them. The server's policy reads it, and the log never has it. */
+  readonly liftRestrictions?: true;
+}
+
+export type UserChange = Versioned & Consent & PlainChange;
+
+/** A change that can alter the roles of users. */
+export type RoleChange = Extract<
+  UserChange,
+  { action: 'set-user' | 'remove-user' | 'set-role' | 'remove-role' }
+>;
+
+export const isRoleChange = (change: AccessChange | null): change is RoleChange =>
+  change !== null && ['set-user', 'remove-user', 'set-role', 'remove-role'].includes(change.action);
+
+export function withoutConsent({ liftRestrictions: _, ...change }: UserChange): UserChange {
+  return change;
+}
 
 type PlainChange =
   /** Creates a user, or changes the roles or password of an existing one. Omitted fields keep their values. */
@@ -317,6 +335,8 @@ export const isPasswordHash: Check = (value) =>
 
 const version = isOptional(isUintBelow(Number.MAX_SAFE_INTEGER));
 
+const liftRestrictions = isOptional((value) => value === true);
+
 const fieldsOf: { readonly [Action in AccessChange['action']]: Readonly<Record<string, Check>> } = {
   'set-user': {
     user: isAccessName,
@@ -326,10 +346,11 @@ const fieldsOf: { readonly [Action in AccessChange['action']]: Readonly<Record<s
     isOff: isOptional((value) => typeof value === 'boolean'),
     rules: isRules,
     version,
+    liftRestrictions,
   },
-  'remove-user': { user: isAccessName, version },
-  'set-role': { role: isAccessName, grants: isGrants, version },
-  'remove-role': { role: isAccessName, version },
+  'remove-user': { user: isAccessName, version, liftRestrictions },
+  'set-role': { role: isAccessName, grants: isGrants, version, liftRestrictions },
+  'remove-role': { role: isAccessName, version, liftRestrictions },
   'add-token': {
     user: isAccessName,
     token: isTokenId,

@@ -3,10 +3,9 @@ import { test } from 'node:test';
 import { KvraftError } from '../common/errors.ts';
 import { editAccess, type AccessState } from './access-edits.ts';
 
-const grants = { read: ['a/'], write: [], manage: [] };
 const stateAt = (version: number, read = ['a/', 'b/']): AccessState => ({
   version,
-  roles: [{ name: 'app', ...grants, read }],
+  roles: [{ name: 'app', ...{ read } }],
   users: [],
 });
 
@@ -14,10 +13,8 @@ const stateAt = (version: number, read = ['a/', 'b/']): AccessState => ({
 async function edit(...states: AccessState[]): Promise<(number | undefined)[]> {
   const sent: (number | undefined)[] = [];
   await editAccess(
-    { role: 'app', grants },
+    { role: 'app' },
     {
-      accepts: () => false,
-      advice: '',
       read: async () => states[sent.length]!,
       async write(version) {
         if (sent.push(version) < states.length) throw new KvraftError('VERSION_MISMATCH', 'changed');

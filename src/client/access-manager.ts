@@ -2,6 +2,7 @@ import { invalid } from '../common/errors.ts';
 import { hashPassword } from '../common/password-hash.ts';
 import { makeToken } from '../common/token.ts';
 import { parseReply, type AccessPage } from '../api/rpc/rpc-replies.ts';
+import type { OpStatus } from '../api/replies.ts';
 import { excessOf, type UserChange, type AccessChange } from '../api/rpc/rpc-requests.ts';
 import {
   accessFailure,
@@ -22,6 +23,7 @@ import type {
   AccessInfo,
   NewToken,
   RangeInfo,
+  RoleChangeOptions,
   RoleInfo,
   RoleOptions,
   TokenOptions,
@@ -84,8 +86,8 @@ export class AccessManager implements Access {
     await this.change(change, options);
   }
 
-  async removeRole(name: string, options: CallOptions = {}): Promise<void> {
-    checkOptions(options, optionNames.call);
+  async removeRole(name: string, options: RoleChangeOptions = {}): Promise<void> {
+    checkOptions(options, optionNames.roleChange);
     await this.change({ action: 'remove-role', role: checkedRole(name) }, options);
   }
 
@@ -123,8 +125,18 @@ export class AccessManager implements Access {
   }
 
   /** Sends a change in its stored form. This is not part of the public interface. */
-  change(change: UserChange, options: CallOptions = {}): Promise<void> {
-    return changeAccess(this.#sender, change, options);
+  async change(change: UserChange, options: RoleChangeOptions = {}): Promise<void> {
+    const { liftRestrictions = false } = options;
+    if (typeof liftRestrictions !== 'boolean') throw invalid('liftRestrictions must be true or false');
+    if (!liftRestrictions) return changeAccess(this.#sender, change, options);
+    const status = await statusOf(this.#sender, { ...change, liftRestrictions }, options);
+    const failure = accessFailure(change, status);
+    if (failure === null) return;
+    if (status !== 'not-applied') throw failure;
+    // A server before release 7 cannot decode the option, and does not need it. A newer one refuses the change again.
+    await changeAccess(this.#sender, change, options).catch((error: unknown) => {
+      throw hasCode(error, 'INVALID_ARGUMENT') ? failure : error;
+    });
   }
 }
 
@@ -200,11 +212,16 @@ const rangeOf = ({ right, start, end }: RangeGrant): RangeInfo => ({
 });
 
 /** Sends a change to users, roles or quotas, and throws if it is rejected. */
-async function changeAccess(
+async function changeAccess(sender: Sender, change: AccessChange, options: CallOptions): Promise<void> {
+  const failure = accessFailure(change, await statusOf(sender, change, options));
+  if (failure !== null) throw failure;
+}
+
+async function statusOf(
   sender: Sender,
   change: AccessChange,
   { signal, timeout }: CallOptions,
-): Promise<void> {
+): Promise<OpStatus> {
   const excess = excessOf(change);
   if (excess !== null) throw excess;
   // The operation is encoded later: copy the caller's arrays now.
@@ -213,8 +230,7 @@ async function changeAccess(
     ...(signal !== undefined && { signal }),
     ...(timeout !== undefined && { timeout }),
   });
-  const failure = accessFailure(change, status);
-  if (failure !== null) throw failure;
+  return status;
 }
 
 /** Lists users, roles and quotas, page by page. */

@@ -13,7 +13,15 @@ export interface Grants {
   readonly manage?: readonly Bytes[];
 }
 
-export interface UserOptions extends CallOptions {
+export interface RoleChangeOptions extends CallOptions {
+  /**
+   * Accepts that users gain Redis commands which a rule, `deny` or a removed role has withheld from them. Without it, such a change
+   * fails with `INVALID_ARGUMENT`.
+   */
+  readonly liftRestrictions?: boolean;
+}
+
+export interface UserOptions extends RoleChangeOptions {
   /**
    * The new password, or `null` for a user who authenticates by token or certificate. Only a hash is sent to
    * the servers.
@@ -27,7 +35,7 @@ export interface UserOptions extends CallOptions {
   readonly ifPresent?: true;
 }
 
-export interface RoleOptions extends CallOptions, Grants {
+export interface RoleOptions extends RoleChangeOptions, Grants {
   /** Allows taking backups, which contain all keys. */
   readonly backup?: boolean;
   /**
@@ -140,7 +148,7 @@ export interface Access {
   /** Creates a role, or replaces all permissions of an existing role. */
   setRole(name: string, grants: RoleOptions): Promise<void>;
   /** Removes a role and revokes it from all users. */
-  removeRole(name: string, options?: CallOptions): Promise<void>;
+  removeRole(name: string, options?: RoleChangeOptions): Promise<void>;
   /** Creates a token that authenticates as the user, in place of a password. */
   createToken(user: string, options?: TokenOptions): Promise<NewToken>;
   removeToken(id: string, options?: CallOptions): Promise<void>;

@@ -1,7 +1,7 @@
 /** The valid option names for each call (see `options.ts`). */
 import type { TlsFiles } from '../common/tls/tls-files.ts';
 import type { QuotaOptions } from './quotas.ts';
-import type { RoleOptions, TokenOptions, UserOptions } from './access.ts';
+import type { RoleChangeOptions, RoleOptions, TokenOptions, UserOptions } from './access.ts';
 import type { ElectionOptions, LeaseOptions, LockOptions } from './coordination.ts';
 import type {
   CallOptions,
@@ -23,6 +23,7 @@ type NameOf<T> = T extends unknown ? keyof T : never;
 export const names = <T>(all: Record<NameOf<T>, true>): ReadonlySet<string> => new Set(Object.keys(all));
 
 const call = { signal: true, timeout: true } as const;
+const roleChange = { ...call, liftRestrictions: true } as const;
 const write = { ...call, fence: true } as const;
 
 export const optionNames = {
@@ -44,9 +45,10 @@ export const optionNames = {
     consistency: true,
     at: true,
   }),
-  user: names<UserOptions>({ ...call, password: true, roles: true, ifAbsent: true, ifPresent: true }),
+  roleChange: names<RoleChangeOptions>(roleChange),
+  user: names<UserOptions>({ ...roleChange, password: true, roles: true, ifAbsent: true, ifPresent: true }),
   role: names<RoleOptions>({
-    ...call,
+    ...roleChange,
     read: true,
     write: true,
     manage: true,

@@ -53,6 +53,7 @@ test('dialogs keep their word', { skip: noBrowser }, async (t) => {
 
   await t.test('removing a rule or a role adds no permission without consent', async () => {
     await client.access.setRole('reader', { rules: ['~app:*', '+@read'] });
+    await client.access.setUser('ada', { roles: ['reader'] });
     await open('access');
     await page.getByRole('tab', { name: /Roles/ }).click();
     await button('Edit reader').click();
@@ -69,13 +70,10 @@ test('dialogs keep their word', { skip: noBrowser }, async (t) => {
     await client.access.setUser('ada', { roles: ['reader', 'writer'] });
     await row('writer').waitFor();
     await button('Delete reader').click();
-    await button('Delete role', dialog).click();
-    await says(
-      'the role "reader" would no longer restrict Redis commands; first change the roles of its users',
-    );
-    await submit('Cancel');
-    await client.access.setUser('ada', { roles: ['writer'] });
-    await client.access.removeRole('reader');
+    await says('the role "reader" would no longer keep the user "ada" from running');
+    assert.ok(await button('Delete role', dialog).isDisabled());
+    await dialog.getByLabel('I understand').check();
+    await submit('Delete role');
     await row('reader').waitFor({ state: 'detached' });
   });
 

@@ -9,7 +9,7 @@ export const full = soak || process.env['KVRAFT_TEST_FULL'] === '1';
 export const byTier = <T>(usual: T, inFull: T, inSoak: T): T => (soak ? inSoak : full ? inFull : usual);
 
 /** Only `npm test` without a path sets this. All other runs of a quick test file include all its cases. */
-const quick = process.env['KVRAFT_TEST_QUICK'] === '1';
+export const quick = process.env['KVRAFT_TEST_QUICK'] === '1';
 
 /** The number of random cases: a quarter of them in the quick tier, and otherwise all. */
 export const sample = (count: number): number => (quick ? Math.ceil(count / 4) : count);

@@ -1,13 +1,15 @@
 /** Tries changes of users, roles, quotas and settings on a local copy, with the rules of the state machine. It sends only reads. */
-import type { AccessChange, UserChange } from '../../api/access-change.ts';
+import { isRoleChange, type AccessChange, type Grants, type UserChange } from '../../api/access-change.ts';
 import type { Op } from '../../api/ops.ts';
 import type { OpResult, OpStatus } from '../../api/replies.ts';
 import { assert } from '../../base/assert.ts';
+import { accessPages } from '../../client/access-manager.ts';
 import type { AccessInfo, Client } from '../../client/index.ts';
 import { bytesText } from '../../client/input.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { Sender } from '../../client/sender.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { liftRefusal, type UsersAndRoles } from '../../server/service/access/restrictions.ts';
 import { Access } from '../../state/access/access.ts';
 import { StateHash } from '../../state/format/state-hash.ts';
 import { MemoryStorage } from '../../state/values/memory-storage.ts';
@@ -22,8 +24,26 @@ export class TrialSender extends Sender {
 
   override async perform(op: Op): Promise<OpResult> {
     assert(op.op === 'access' && op.change !== null, 'the managers send only access changes');
-    return { status: await statusOf(op.change, this.#client) } as OpResult;
+    const status = await statusOf(op.change, this.#client);
+    const refusal = isRoleChange(op.change) ? liftRefusal(await usersAndRoles(this), [op.change]) : null;
+    if (refusal !== null) throw refusal;
+    return { status } as OpResult;
   }
+}
+
+async function usersAndRoles(sender: Sender): Promise<UsersAndRoles> {
+  const pages = await Array.fromAsync(accessPages(sender, {}));
+  const roles = pages.flatMap((page) => page.roles);
+  return {
+    users: new Map(pages.flatMap(({ users }) => users).map((user) => [user.name, user])),
+    roles: new Map(
+      roles.map(({ name, renamed, ...grants }): [string, Grants] => [
+        name,
+        // The new names are secret, and make no difference here.
+        { ...grants, ...(renamed && { rename: renamed.map((command) => [command, '']) }) },
+      ]),
+    ),
+  };
 }
 
 async function statusOf(change: AccessChange, client: Client): Promise<OpStatus> {

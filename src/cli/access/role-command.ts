@@ -35,6 +35,7 @@ export function registerRole(program: Command, session: ClientSession): void {
     .alias('delete')
     .description('remove a role and revoke it from all users')
     .argument('<name>')
+    .addOption(liftOption())
     .action((name: string, _options: object, command: Command) =>
       change(
         session,

@@ -41,14 +41,12 @@ export class RoleEditor extends AccessManager {
         'EXISTS',
         `role ${JSON.stringify(edit.role)} already exists: replace it with kvraft role set`,
       );
-    const keep =
-      change.action === 'set-role' ? 'keep the restriction (--rule=-@all allows no command), or ' : '';
+    const liftRestrictions = this.#options.liftRestrictions === true;
     return editAccess(edit, {
       seen,
-      accepts: () => this.#options.liftRestrictions === true,
-      advice: `${keep}add --lift-restrictions`,
       read: () => this.#read(options),
-      write: (version) => super.change({ ...change, ...defined({ version }) }, options),
+      write: (version) =>
+        super.change({ ...change, ...defined({ version }) }, { ...options, liftRestrictions }),
     });
   }
 
@@ -63,8 +61,7 @@ export class RoleEditor extends AccessManager {
 }
 
 function editOf(change: UserChange): AccessEdit | null {
-  if (change.action === 'set-role') return change;
-  if (change.action === 'remove-role') return { role: change.role, grants: null };
+  if (change.action === 'set-role' || change.action === 'remove-role') return { role: change.role };
   if (change.action !== 'set-user' || change.when !== 'present' || change.roles === undefined) return null;
-  return { user: change.user, roles: change.roles };
+  return { user: change.user };
 }

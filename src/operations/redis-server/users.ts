@@ -20,7 +20,7 @@ import {
 } from '../../server/protocols/redis/acl/stored-users.ts';
 import type { RunningServer } from '../../server/runtime/setup.ts';
 import { ADMIN, type AccessView } from '../../state/access/access.ts';
-import { declaredAccess, declareUsers } from '../serve/declared-users.ts';
+import { AS_DECLARED, declaredAccess, declareUsers } from '../serve/declared-users.ts';
 import { OPERATOR } from '../config/layout.ts';
 import type { ConfiguredUsers } from './configured-users.ts';
 import { newestKeyId } from './replicas/member-keys.ts';
@@ -62,13 +62,6 @@ async function setOperator({ server, volume }: UserParts, access: AccessManager)
     if (id !== token.id) await access.removeToken(id);
 }
 
-/** Removes a role that the configuration no longer has. Its users lose it first, because it can restrict them. */
-async function withdrawRole(role: string, { users }: AccessView, access: AccessManager): Promise<void> {
-  for (const [name, { roles }] of [...users])
-    if (roles.includes(role)) await access.setUser(name, { roles: roles.filter((other) => other !== role) });
-  await access.removeRole(role);
-}
-
 async function setDeclaredUsers(
   { server, translation, configured }: UserParts,
   access: AccessManager,
@@ -80,13 +73,13 @@ async function setDeclaredUsers(
   const stored = server.access.roles.get(RENAMING_ROLE);
   const isNeeded = rename.length > 0;
   if (isNeeded && !isDeepStrictEqual(stored, grants))
-    await access.change({ action: 'set-role', role: RENAMING_ROLE, grants });
-  if (!isNeeded && stored !== undefined) await withdrawRole(RENAMING_ROLE, server.access, access);
+    await access.change({ action: 'set-role', role: RENAMING_ROLE, grants }, AS_DECLARED);
+  if (!isNeeded && stored !== undefined) await access.removeRole(RENAMING_ROLE, AS_DECLARED);
   const derive = async (digest: string, salt: Buffer): Promise<string> =>
     (await hashPassword(digest, salt)).hash;
   const sets = new PasswordSets(server.access, derive, configured.digests);
   for (const change of await replacementsOf(server.access, configured.initial, sets, () => true))
-    await access.change(change);
+    await access.change(change, AS_DECLARED);
 }
 
 /** A digest of each declared user's passwords and permissions. The roles that only the configuration changes are left out. */
@@ -133,7 +126,7 @@ export async function setUsers(parts: UserParts, { access }: Client): Promise<vo
   // Releases before 6 stored the rules of the users in such roles.
   for (const role of [...server.access.roles.keys()])
     if (role.startsWith(CONFIGURED_ROLE_PREFIX) && role !== RENAMING_ROLE)
-      await withdrawRole(role, server.access, access);
+      await access.removeRole(role, AS_DECLARED);
   if (!server.access.isOn) await access.enable();
   // A new load has replaced all users.
   if (before.size > 0) warnOfDiscarded(parts, before);

@@ -24,7 +24,7 @@ export async function writeAdminToken(server: RunningServer, file: string, logge
     // A Redis client can have created a user of this name, with a password of its own.
     if (server.access.users.get(USER)?.roles.includes(ruleRoleOf(USER)) === true)
       await client.access.removeUser(USER);
-    await client.access.setUser(USER, { roles: ['admin'] });
+    await client.access.setUser(USER, { roles: ['admin'], liftRestrictions: true });
     const { token } = await client.access.createToken(USER, { ttl: TTL_MS });
     replaceFile(file, `${token}\n`, PRIVATE_FILE);
     await client.close();

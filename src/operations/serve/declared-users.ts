@@ -139,6 +139,9 @@ export async function requireUsers(...parts: Parameters<typeof declareUsers>): P
   if (!server.access.isOn) await access.enable();
 }
 
+/** A file states all permissions of its users, so a restriction that it no longer has is meant to end. */
+export const AS_DECLARED = { liftRestrictions: true } as const;
+
 /** Creates or changes the roles, users and tokens that differ from the cluster's. Rejects with all failures, after it has applied the rest. */
 export async function declareUsers(
   server: Server,
@@ -167,7 +170,9 @@ export async function declareUsers(
         [read, write, [], backup, deny, allow, rules],
       );
     if (!isCurrent)
-      await access.setRole(name, { read, write, backup, deny, allow, rules }).catch(failed(`role ${name}`));
+      await access
+        .setRole(name, { read, write, backup, deny, allow, rules, ...AS_DECLARED })
+        .catch(failed(`role ${name}`));
   }
   const setUser = async ({ name, roles, tokens = [] }: User, password: Password): Promise<void> => {
     if (password instanceof Error) throw password;
@@ -176,8 +181,9 @@ export async function declareUsers(
     // Setting the same password again would end the user's logins.
     const hasThisPassword =
       password === null ? user?.hasPassword === false : stored !== null && (await isHashOf(password, stored));
-    if (!hasThisPassword) await access.setUser(name, { roles, password });
-    else if (!isSame(user?.roles.toSorted(), roles.toSorted())) await access.setUser(name, { roles });
+    if (!hasThisPassword) await access.setUser(name, { roles, password, ...AS_DECLARED });
+    else if (!isSame(user?.roles.toSorted(), roles.toSorted()))
+      await access.setUser(name, { roles, ...AS_DECLARED });
     for (const token of tokens)
       if (user?.tokens.some(({ id }) => id === token.id) !== true) await access.addToken(name, token);
   };

@@ -18,6 +18,7 @@ export type { CommandStatistics } from './redis/statistics.ts';
 export type { RequestSettings } from './effective-settings.ts';
 export * from './requests.ts';
 export type { ClientCommand, CommandOutcome } from './writes/client-commands.ts';
+export { liftedBy } from './access/restrictions.ts';
 export { describeRedis } from '../../state/machine/describe.ts';
 export { endpoint } from './activity/executed.ts';
 export type { Monitor } from './activity/monitors.ts';

@@ -218,11 +218,6 @@ export class Permissions {
   }
 }
 
-/** Whether a role takes Redis commands away from what the other roles of its users grant. */
-export function isRestrictive({ deny = [], rename = [], rules = [] }: Grants): boolean {
-  return deny.length + rename.length > 0 || (rules.findLast(isCommandRule) ?? '+@all') !== '+@all';
-}
-
 function rangesOf(all: readonly Grants[]): Record<PermissionLevel, readonly KeyRange[]> {
   const ranges = all.flatMap((grants) => grants.ranges ?? []);
   const manage = all.flatMap((grants) => grants.manage.map(rangeOf));

@@ -349,7 +349,7 @@ async function runGenerated(protocol: Protocol, seed: number): Promise<void> {
   for (const role of [...roles.keys()].filter(() => prng.chance(0.5))) {
     const { status, body } = await operator.exchange('POST', '/v1/access', { op: 'remove-role', role });
     if (status < 300) roles.delete(role);
-    else assert.match(body, /would gain permissions/);
+    else assert.match(body, /would add permissions/);
   }
   await run(protocol, scenario);
   await server.root.change(...users.map((user) => ({ action: 'remove-user', user }) as const));

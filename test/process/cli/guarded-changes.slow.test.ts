@@ -20,18 +20,18 @@ test('the command line guards changes of roles, quotas and data', async (t) => {
     const removals = [
       ['role', 'set', 'reader', '--rule', '~app:*'],
       ['user', 'roles', 'ada', 'writer'],
+      ['role', 'remove', 'reader'],
     ];
     for (const args of [...removals, [...removals[0]!, '--dry-run']]) {
       const { code, stderr } = await run(...args);
       assert.equal(code, 2, args.join(' '));
       assert.match(stderr, /would add permissions.*"reader".*--lift-restrictions/);
     }
-    const { stderr: refusal } = await run('role', 'remove', 'reader');
-    assert.match(refusal, /would add permissions.*"reader".*first change the roles of its users/);
     assert.equal(await ok('role', 'list'), before);
     await ok('role', 'set', 'reader', '--rule', '~app:*', '--rule=-@all');
     await ok('user', 'roles', 'ada', 'writer', '--lift-restrictions');
-    await ok('role', 'remove', 'reader');
+    await ok('user', 'roles', 'ada', 'writer', 'reader');
+    await ok('role', 'remove', 'reader', '--lift-restrictions');
     assert.match((await run('role', 'add', 'writer')).stderr, /already exists/);
   });
 

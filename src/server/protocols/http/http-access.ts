@@ -2,13 +2,13 @@
 import { KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import { makeToken } from '../../../common/token.ts';
-import type { AccessChange } from '../../../api/access-change.ts';
+import type { AccessChange, RoleChange } from '../../../api/access-change.ts';
 import { EVICTION_POLICIES } from '../../../api/eviction-policies.ts';
 import { defined } from '../../../base/defined.ts';
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
 import { escapeBytes, unescapeBytes } from '../../listeners/escaped-bytes.ts';
 import { tokenOf, type Principal } from '../../service/access/principal.ts';
-import type { WriteOutcome } from '../../service/kv-service.ts';
+import { liftedBy, type WriteOutcome } from '../../service/kv-service.ts';
 import {
   accessFailure,
   checkedCommand,
@@ -66,6 +66,7 @@ const rule = made(text, (written) =>
 );
 const rules = optional(list(rule, limits.roleRulesMax));
 const ifVersion = optional(whole(0));
+const consent = { liftRestrictions: optional(flag), dryRun: optional(flag) };
 const limit = optional(whole(0, Number.MAX_SAFE_INTEGER - 1));
 
 /** Names are in the body, because browsers and proxies would change one such as `..` in a path. */
@@ -77,6 +78,7 @@ const changeShape = operation({
     roles: optional(roleNames),
     password: optional(orNull(made(text, checkedPassword))),
     ifVersion,
+    ...consent,
   }),
   'remove-user': record({ op: oneOf('remove-user'), user }),
   'set-role': record({
@@ -91,8 +93,9 @@ const changeShape = operation({
     allow: commands,
     rules,
     ifVersion,
+    ...consent,
   }),
-  'remove-role': record({ op: oneOf('remove-role'), role, ifVersion }),
+  'remove-role': record({ op: oneOf('remove-role'), role, ifVersion, ...consent }),
   'create-token': record({
     op: oneOf('create-token'),
     user,
@@ -228,8 +231,10 @@ export function accessRoutes(options: AccessRoutesOptions): readonly HttpRoute[]
       },
       answers: {
         200: {
-          about: 'the change was applied; for create-token, the token, which cannot be retrieved later',
-          json: record({ id: optional(text), token: optional(text) }).schema,
+          about:
+            'the change was applied; for create-token, the token, which cannot be retrieved later. With dryRun, nothing was changed, and lifted describes the restrictions that the change would lift',
+          json: record({ id: optional(text), token: optional(text), lifted: optional(list(text, Infinity)) })
+            .schema,
         },
       },
       answer: (exchange, { body }) => new Changing(options, exchange).begin(body),
@@ -293,7 +298,13 @@ class Changing {
   }
 
   begin(request: ShapeOf<typeof changeShape>): void {
-    const condition = defined({ version: 'ifVersion' in request ? request.ifVersion : undefined });
+    const lifts = 'liftRestrictions' in request && request.liftRestrictions === true;
+    const condition = {
+      ...defined({ version: 'ifVersion' in request ? request.ifVersion : undefined }),
+      ...(lifts && ({ liftRestrictions: true } as const)),
+    };
+    const isDryRun = 'dryRun' in request && request.dryRun === true;
+    const send = (change: RoleChange): void => (isDryRun ? this.#preview(change) : this.#apply(change));
     switch (request.op) {
       case 'set-user': {
         const { user, when, roles, password } = request;
@@ -304,8 +315,8 @@ class Changing {
           ...(roles && { roles }),
           ...condition,
         } as const;
-        if (typeof password === 'string') return this.#setPassword(change, password);
-        return this.#apply(password === null ? { ...change, password } : change);
+        if (typeof password === 'string' && !isDryRun) return this.#setPassword(change, password);
+        return send(password === null ? { ...change, password } : change);
       }
       case 'remove-user':
         return this.#apply({ action: request.op, user: request.user });
@@ -331,10 +342,10 @@ class Changing {
           ...(allow.length > 0 && { allow: [...new Set(allow)] }),
           ...(rules.length > 0 && { rules }),
         };
-        return this.#apply({ action: request.op, role, grants, ...condition });
+        return send({ action: request.op, role, grants, ...condition });
       }
       case 'remove-role':
-        return this.#apply({ action: request.op, role: request.role, ...condition });
+        return send({ action: request.op, role: request.role, ...condition });
       case 'create-token': {
         const { id, hash, text: token } = makeToken();
         const { user, ttl: ttlMs = 0, label } = request;
@@ -354,6 +365,17 @@ class Changing {
       case 'disable':
         return this.#apply({ action: 'switch', on: false });
     }
+  }
+
+  #preview(change: RoleChange): void {
+    const { service } = this.#options;
+    const exchange = this.#exchange;
+    const ops = [{ op: 'access', change: { ...change, liftRestrictions: true } }] as const;
+    read(this.#options, exchange, false, () => {
+      const refusal = service.check(exchange.principal, { type: 'write', ops, isStep: true });
+      if (refusal === null) exchange.answerJson({ lifted: liftedBy(service.gate.access, change) });
+      else this.#answer(change, { ok: false, error: refusal });
+    });
   }
 
   /** Hashing is expensive, so the change is authorized first, and again when it is written. */

@@ -122,7 +122,7 @@ export class Auditor {
     } else if (op.op === 'access' && op.change !== null) {
       const { change } = op;
       const action = change.action === 'switch' ? `users-${change.on ? 'on' : 'off'}` : change.action;
-      this.#add(sender, action, targetOf(change), allowed, detailsOf(change));
+      this.#add(sender, action, targetOf(change), allowed, withConsent(change, detailsOf(change)));
     } else if ((op.op === 'flush' || op.op === 'lease-revoke') && this.#audit.concerns('write', null)) {
       this.#add(sender, op.op, op.op === 'flush' ? '' : String(op.lease), allowed);
     }
@@ -196,6 +196,9 @@ function targetOf(change: AccessChange): string {
 
 const describePassword = (password: PasswordHash | null): string =>
   password?.input === 'none' ? 'any' : hashesOf(password).length === 0 ? 'removed' : 'set';
+
+const withConsent = (change: AccessChange, details: object | undefined): object | undefined =>
+  'liftRestrictions' in change ? { ...details, liftRestrictions: true } : details;
 
 /** What a change grants. Lists its fields one by one, so that the hash of a password or token cannot reach the log. */
 function detailsOf(change: AccessChange): object | undefined {

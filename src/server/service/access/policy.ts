@@ -1,13 +1,14 @@
 import { decodeUtf8 } from '../../../base/byte-strings.ts';
 import { KvraftError } from '../../../common/errors.ts';
-import { excessOf, isQuotaChange, type KeyRange } from '../../../api/access-change.ts';
-import { AWAITING_RESTORE, type AccessView } from '../../../state/access/access.ts';
 import {
-  commandDenial,
-  isRestrictive,
-  patternDenial,
-  type Permissions,
-} from '../../../state/access/permissions.ts';
+  excessOf,
+  isQuotaChange,
+  isRoleChange,
+  type KeyRange,
+  type RoleChange,
+} from '../../../api/access-change.ts';
+import { AWAITING_RESTORE, type AccessView } from '../../../state/access/access.ts';
+import { commandDenial, patternDenial, type Permissions } from '../../../state/access/permissions.ts';
 import { keyTooLong, longestKeyOf } from '../../../state/format/key-sizes.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import { readsBack, rowOf, tooNew } from '../../../api/operations.ts';
@@ -41,6 +42,7 @@ import type { Refused } from '../refusals.ts';
 import type { Auditor } from './auditor.ts';
 import { denied, unauthenticated, type Principal } from './principal.ts';
 import type { RequestRates } from './request-rates.ts';
+import { liftRefusal } from './restrictions.ts';
 
 type WriteRequest = Extract<AccessRequest, { readonly type: 'write' }>;
 
@@ -387,32 +389,19 @@ function switchDenial(principal: Principal, ops: readonly Op[]): KvraftError | n
 /** Checked after permissions, because a change can be derived from a user or role that the principal is not allowed to see. */
 function invalidChange(ops: readonly Op[], access: AccessView): KvraftError | null {
   const { roles } = access;
+  let changes: RoleChange[] | undefined;
   for (const op of ops) {
     if (op.op !== 'access' || op.change === null) continue;
     const { change } = op;
-    const widening = change.action === 'remove-role' ? wideningBy(change.role, access) : null;
-    if (widening !== null) return widening;
     const { deny = [], allow = [], rules = [] } = change.action === 'set-role' ? change.grants : {};
     // ACL SETUSER also accepts the commands of Redis that kvraft lacks, and an edit of the role must be able to keep them.
     const kept = new Set(change.action === 'set-role' ? roles.get(change.role)?.rules : []);
     const added = rules.filter((rule) => !kept.has(rule));
     const fault = excessOf(change) ?? undeniable(deny) ?? unallowable(allow) ?? unknownRule(added);
     if (fault !== null) return fault;
+    if (isRoleChange(change)) (changes ??= []).push(change);
   }
-  return null;
-}
-
-/** Refuses to remove a role that restricts the other roles of a user, who would gain permissions. */
-function wideningBy(role: string, { roles, users }: AccessView): KvraftError | null {
-  const grants = roles.get(role);
-  if (grants === undefined || !isRestrictive(grants)) return null;
-  for (const [name, user] of users)
-    if (user.roles.includes(role) && user.roles.some((other) => other !== role))
-      return new KvraftError(
-        'INVALID_ARGUMENT',
-        `the role ${JSON.stringify(role)} restricts the commands of the user ${JSON.stringify(name)}, who would gain permissions without it: first change the roles of that user`,
-      );
-  return null;
+  return changes === undefined ? null : liftRefusal(access, changes);
 }
 
 /** Whether an operation enables or disables authentication. */

@@ -1,5 +1,5 @@
 import { KvraftError } from '../../../common/errors.ts';
-import { encodeAccessChange } from '../../../api/access-change.ts';
+import { encodeAccessChange, isRoleChange } from '../../../api/access-change.ts';
 import { leavesNothing, readsBack } from '../../../api/operations.ts';
 import { requestBytes } from '../../../api/redis/request.ts';
 import type { KeyRange, TransactionRequest } from '../../../api/transaction.ts';
@@ -60,7 +60,8 @@ export function callOf(
   for (const op of ops) {
     call.bytes += opBytes(op);
     call.readsBack ||= readsBack(op);
-    call.endsBatch ||= leavesNothing(op);
+    // The policy must check a later change of roles against the result of this one.
+    call.endsBatch ||= leavesNothing(op) || (op.op === 'access' && isRoleChange(op.change));
   }
   return call;
 }

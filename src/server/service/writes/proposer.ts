@@ -1,3 +1,4 @@
+import { isRoleChange, withoutConsent } from '../../../api/access-change.ts';
 import { SHARED_OWNER, type Op } from '../../../api/ops.ts';
 import { hasManyArguments, type RequestOrigin } from '../../../api/redis/request.ts';
 import type { OpResult, Reply } from '../../../api/replies.ts';
@@ -72,7 +73,9 @@ export class Proposer {
           ? { ok: false, error: halfRestored() }
           : outcome,
       );
-    const bytes = this.runOn(command.command === 'batch' ? command.ops : [], () => encodeCommand(command));
+    const bytes = this.runOn(command.command === 'batch' ? command.ops : [], () =>
+      encodeCommand(forLog(command)),
+    );
     this.#parts.replica.propose(bytes, deadlineMs, answer, beganMs, sender);
   }
 
@@ -105,6 +108,15 @@ export function noteFullDisk(
 ): void {
   if (code === 'NO_SPACE' && outcome !== 'unknown' && first !== undefined)
     principal.refused('diskSpace', describeOp(first));
+}
+
+/** Servers of earlier releases cannot decode `liftRestrictions`, and the state machine does not need it. */
+function forLog(command: Command): Command {
+  if (command.command !== 'batch' || !command.ops.some(({ op }) => op === 'access')) return command;
+  const ops = command.ops.map((op) =>
+    op.op === 'access' && isRoleChange(op.change) ? { ...op, change: withoutConsent(op.change) } : op,
+  );
+  return { ...command, ops };
 }
 
 const isLargeRedis = (op: Op): boolean =>

@@ -1,10 +1,9 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, VNode } from 'preact';
-import { useState } from 'preact/hooks';
-import { canBeAccepted, liftedBy } from '../../../api/access-edits.ts';
+import { useEffect, useState } from 'preact/hooks';
 import type { Access, AccessChange } from '../../../api/http/access.ts';
 import { Button, Dialog, Notice, toast } from '../../ui/index.ts';
-import { access, changeIfCurrent, editOf, readAccess, type changeAccess } from '../api/access.ts';
+import { access, changeIfCurrent, editOf, liftedBy, readAccess, type changeAccess } from '../api/access.ts';
 import { textOfError } from '../api/request.ts';
 import { Checkbox } from './inputs.tsx';
 import { lockoutOf } from './lockout.ts';
@@ -30,6 +29,27 @@ interface ChangeDialogProps {
   readonly children: ComponentChildren;
 }
 
+/** The pause in typing after which the server is asked about an edit. */
+const TYPING_MS = 200;
+
+/** The restrictions that a change of roles lifts, as last reported by the server. `version` is that of the users and roles. */
+function useLifted(change: AccessChange | null, version: number | undefined): readonly string[] {
+  const [lifted, setLifted] = useState<readonly string[]>([]);
+  useEffect(() => {
+    if (change === null) return;
+    const end = new AbortController();
+    // Saving reports an invalid change, or a server that does not respond.
+    const ask = (): void =>
+      void liftedBy(change, end.signal).then(setLifted, () => end.signal.aborted || setLifted([]));
+    const timer = setTimeout(ask, change.op === 'set-role' ? TYPING_MS : 0);
+    return () => {
+      clearTimeout(timer);
+      end.abort();
+    };
+  }, [JSON.stringify(change), version]);
+  return change === null ? [] : lifted;
+}
+
 /** A form that makes one change. It requires an extra confirmation for a lockout, a lifted restriction or a loss. */
 export function ChangeDialog(props: ChangeDialogProps) {
   const { title, verb, isDestructive = false, change, done, send, loss = null, children } = props;
@@ -39,8 +59,7 @@ export function ChangeDialog(props: ChangeDialogProps) {
   // The form starts from the table as it is now.
   const [seen] = useState(access.value as Access);
   const state = access.value ?? seen;
-  const edit = change && editOf(change);
-  const lifted = edit !== null && canBeAccepted(edit) ? liftedBy(state, edit) : [];
+  const lifted = useLifted(change !== null && editOf(change) !== null ? change : null, state.version);
   const lockout = change && lockoutOf(state, change);
   const warnings = [
     lockout,

@@ -1,7 +1,7 @@
 import { computed, signal } from '@preact/signals';
 import { editAccess, type AccessEdit } from '../../../api/access-edits.ts';
 import type { Access, AccessChange, Role, User } from '../../../api/http/access.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { invalid, KvraftError } from '../../../common/errors.ts';
 import { whileVisible } from '../shell/visible.ts';
 import { account, readAccount } from './account.ts';
 import { isLeaderless } from './cluster.ts';
@@ -77,10 +77,15 @@ export const changeAccess = (change: AccessChange): Promise<{ readonly token?: s
 
 /** What a change does to roles or to the roles of an existing user, or null. */
 export function editOf(change: AccessChange): AccessEdit | null {
-  if (change.op === 'set-role') return { role: change.role, grants: change };
-  if (change.op === 'remove-role') return { role: change.role, grants: null };
+  if (change.op === 'set-role' || change.op === 'remove-role') return { role: change.role };
   if (change.op !== 'set-user' || change.when !== 'present' || change.roles === undefined) return null;
-  return { user: change.user, roles: change.roles };
+  return { user: change.user };
+}
+
+/** Asks the server which restrictions a change of roles would lift. */
+export async function liftedBy(change: AccessChange, signal?: AbortSignal): Promise<readonly string[]> {
+  const request = { json: { ...change, dryRun: true }, isHarmless: true, signal };
+  return (await callJson<{ readonly lifted: readonly string[] }>('POST', 'v1/access', request)).lifted;
 }
 
 /**
@@ -98,10 +103,15 @@ export async function changeIfCurrent(
   if (edit === null) return changeAccess(change);
   await editAccess(edit, {
     seen,
-    accepts: (lifted) => lifted.every((each) => accepted.includes(each)),
-    advice: 'confirm that, or keep the restriction',
     read: readPages,
-    write: (ifVersion) => callJson('POST', 'v1/access', { json: { ...change, ifVersion } }),
+    async write(ifVersion) {
+      // The version ties the consent to the users and roles for which it was checked.
+      const lifted = await liftedBy(change);
+      if (!lifted.every((each) => accepted.includes(each)))
+        throw invalid('this adds permissions: confirm that, or keep the restriction');
+      const json = { ...change, ifVersion, liftRestrictions: lifted.length > 0 };
+      return callJson('POST', 'v1/access', { json });
+    },
   });
   return {};
 }

@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Grants } from '../../api/access-change.ts';
-import { liftedBy, withoutRule, type AccessEdit } from '../../api/access-edits.ts';
-import { createPrng, type Prng } from '../../base/prng.ts';
-import { allDescriptions } from '../redis/descriptions.ts';
-import { Permissions } from './permissions.ts';
+import type { Grants, RoleChange } from '../../../api/access-change.ts';
+import { withoutRule } from '../../../api/access-edits.ts';
+import { createPrng, type Prng } from '../../../base/prng.ts';
+import { Permissions } from '../../../state/access/permissions.ts';
+import { allDescriptions } from '../../../state/redis/descriptions.ts';
+import { quick } from '#test/support/full.js';
+import { liftedBy, liftRefusal, type UsersAndRoles } from './restrictions.ts';
 
 type Role = Grants & { readonly name: string };
 
+const SEEDS = quick ? 40 : 600;
 const PATTERNS = ['~app:*', '%R~*', '%W~log:*', '~*', '&news'];
 const COMMAND_RULES = ['@all', '@read', '@write', '@dangerous', 'get', 'set', 'keys', 'select', 'config|get']
   .flatMap((name) => [`+${name}`, `-${name}`])
@@ -50,29 +53,29 @@ function permissionsOf(roles: readonly Role[]): Set<string> {
 }
 
 /** Each way to remove one thing, with the roles that the user has afterwards. */
-function* removals(roles: readonly Role[]): Generator<readonly [AccessEdit, readonly Role[]]> {
+function* removals(roles: readonly Role[]): Generator<readonly [RoleChange, readonly Role[]]> {
   for (const [at, role] of roles.entries()) {
     const others = roles.toSpliced(at, 1);
-    yield [{ role: role.name, grants: null }, others];
-    yield [{ user: 'ada', roles: others.map(({ name }) => name) }, others];
+    yield [{ action: 'remove-role', role: role.name }, others];
+    yield [{ action: 'set-user', user: 'ada', roles: others.map(({ name }) => name) }, others];
     for (const field of ['read', 'write', 'manage', 'ranges', 'deny', 'allow', 'rules'] as const)
       for (const item of role[field]!.keys()) {
         const grants = { ...role, [field]: role[field]!.toSpliced(item, 1) };
-        yield [{ role: role.name, grants }, roles.with(at, grants)];
+        yield [{ action: 'set-role', role: role.name, grants }, roles.with(at, grants)];
       }
   }
 }
 
 function* users(): Generator<readonly [number, Role[]]> {
-  for (let seed = 1; seed <= 600; seed++) {
+  for (let seed = 1; seed <= SEEDS; seed++) {
     const prng = createPrng(seed);
     yield [seed, Array.from({ length: 1 + prng.below(3) }, (_, at) => drawRole(prng, `r${at}`))];
   }
 }
 
-const stateOf = (roles: readonly Role[]) => ({
-  roles,
-  users: [{ name: 'ada', roles: roles.map(({ name }) => name) }],
+const stateOf = (roles: readonly Role[], own = roles.map(({ name }) => name)): UsersAndRoles => ({
+  roles: new Map(roles.map((role) => [role.name, role])),
+  users: new Map([['ada', { roles: own }]]),
 });
 
 test('no removal of a rule or a role adds a permission, unless it needs consent', () => {
@@ -87,7 +90,7 @@ test('no removal of a rule or a role adds a permission, unless it needs consent'
       assert.deepEqual(gained, [], `seed ${seed}: ${JSON.stringify({ roles, edit })}`);
     }
   }
-  assert.ok(counts.widening > 500 && counts.accepted > counts.widening, JSON.stringify(counts));
+  assert.ok(counts.widening > SEEDS * 0.8 && counts.accepted > counts.widening, JSON.stringify(counts));
 });
 
 test('the removal of a rule that allows commands needs no consent, and adds no permission', () => {
@@ -96,13 +99,58 @@ test('the removal of a rule that allows commands needs no consent, and adds no p
     for (const [at, rule] of role.rules!.entries()) {
       if (!rule.startsWith('+')) continue;
       const grants = { ...role, rules: withoutRule(role.rules!, at) };
-      assert.deepEqual(liftedBy(stateOf(roles), { role: role.name, grants }), [], `seed ${seed}`);
+      assert.deepEqual(
+        liftedBy(stateOf(roles), { action: 'set-role', role: role.name, grants }),
+        [],
+        `seed ${seed}`,
+      );
       assert.ok(permissionsOf(roles.with(0, grants)).isSubsetOf(permissionsOf(roles)), `seed ${seed}`);
     }
   }
 });
 
-test('a role that restricts nothing but itself can be removed without consent', () => {
-  const role = { name: 'r', read: [], write: [], manage: [], deny: ['keys'], rules: ['~app:*', '+@read'] };
-  assert.deepEqual(liftedBy(stateOf([role]), { role: 'r', grants: null }), []);
+const roleOf = (name: string, grants: Partial<Grants>): Role => ({
+  name,
+  read: [],
+  write: [],
+  manage: [],
+  ...grants,
+});
+const setRole = (role: Role): RoleChange => ({ action: 'set-role', role: role.name, grants: role });
+
+test('a change from which no user gains, or only by a new rule, needs no consent', () => {
+  const reader = roleOf('r', { deny: ['keys'], rules: ['~app:*', '+@read'] });
+  const twin = { ...reader, name: 'twin' };
+  const cases: readonly (readonly [UsersAndRoles, RoleChange])[] = [
+    [stateOf([reader]), { action: 'remove-role', role: 'r' }],
+    [stateOf([reader, twin]), { action: 'remove-role', role: 'r' }],
+    [stateOf([reader], []), setRole(roleOf('r', { write: [''] }))],
+    [stateOf([reader, twin], ['r']), { action: 'set-user', user: 'ada', roles: ['twin'] }],
+    [stateOf([reader]), setRole({ ...reader, rules: ['~app:*', '+@write'] })],
+    [
+      stateOf([roleOf('r', { rules: ['~*', '+@write', '-get'] })]),
+      setRole(roleOf('r', { rules: ['~*', '+@write'] })),
+    ],
+  ];
+  for (const [state, change] of cases) assert.deepEqual(liftedBy(state, change), [], JSON.stringify(change));
+});
+
+test('another order of rules, a first argument and a lost renaming count as gains', () => {
+  const app = roleOf('app', { rules: ['~*', '+get', '+select|1'] });
+  const remove = { action: 'remove-role', role: 'r' } as const;
+  for (const [grants, change, gained] of [
+    [{ rules: ['+@all', '-get'] }, setRole(roleOf('r', { rules: ['-get', '+@all'] })), 'get'],
+    [{ rules: ['+@all', '-select'] }, remove, 'select|1'],
+    [{ rename: [['get', 'secret']] }, remove, 'get'],
+  ] as const)
+    assert.deepEqual(liftedBy(stateOf([app, roleOf('r', grants)]), change), [
+      `the role "r" would no longer keep the user "ada" from running ${gained}`,
+    ]);
+});
+
+test('changes that lift a restriction only together are refused', () => {
+  const [a, b] = ['a', 'b'].map((name) => roleOf(name, { write: [''], deny: ['flushall'] })) as [Role, Role];
+  const changes = [a, b].map((role) => setRole({ ...role, deny: [] }));
+  for (const change of changes) assert.equal(liftRefusal(stateOf([a, b]), [change]), null);
+  assert.match(String(liftRefusal(stateOf([a, b]), changes)), /"b" would no longer keep .* flushall/);
 });
