@@ -121,10 +121,17 @@ export interface QuotaLimits {
   readonly history?: boolean | undefined;
 }
 
-export type QuotaChange =
+interface QuotaCondition {
+  /** The change applies only while the prefix has a quota with exactly these limits, or with null, none. From release 7. */
+  readonly ifLimits?: QuotaLimits | null;
+}
+
+export type QuotaChange = QuotaCondition &
   /** Replaces any existing quota on the prefix. */
-  | ({ readonly action: 'set-quota'; readonly prefix: string } & QuotaLimits)
-  | { readonly action: 'remove-quota'; readonly prefix: string };
+  (
+    | ({ readonly action: 'set-quota'; readonly prefix: string } & QuotaLimits)
+    | { readonly action: 'remove-quota'; readonly prefix: string }
+  );
 
 interface SettingsChange {
   readonly action: 'set-settings';
@@ -337,6 +344,16 @@ const version = isOptional(isUintBelow(Number.MAX_SAFE_INTEGER));
 
 const liftRestrictions = isOptional((value) => value === true);
 
+const quotaLimits = {
+  keys: isLimit,
+  bytes: isLimit,
+  requests: isLimit,
+  evict: isOptional(isEvictionPolicy),
+  history: isOptional((value) => typeof value === 'boolean'),
+};
+
+const ifLimits = isOptional(isNullOr(hasFields(quotaLimits)));
+
 const fieldsOf: { readonly [Action in AccessChange['action']]: Readonly<Record<string, Check>> } = {
   'set-user': {
     user: isAccessName,
@@ -362,15 +379,8 @@ const fieldsOf: { readonly [Action in AccessChange['action']]: Readonly<Record<s
   },
   'remove-token': { token: isTokenId, version },
   switch: { on: (value) => typeof value === 'boolean', version },
-  'set-quota': {
-    prefix: isPrefix,
-    keys: isLimit,
-    bytes: isLimit,
-    requests: isLimit,
-    evict: isOptional(isEvictionPolicy),
-    history: isOptional((value) => typeof value === 'boolean'),
-  },
-  'remove-quota': { prefix: isPrefix },
+  'set-quota': { prefix: isPrefix, ...quotaLimits, ifLimits },
+  'remove-quota': { prefix: isPrefix, ifLimits },
   'set-settings': { settings: isSettingChanges },
   'set-alarm': {
     type: (value) => value === 'NOSPACE' || value === 'CORRUPT',

@@ -30,7 +30,7 @@ import {
 import type { Op } from './ops.ts';
 import { decodeRequest, encodeRequest } from './redis/request.ts';
 import { decodeTransaction, encodeTransaction } from './transaction-codec.ts';
-import { releaseOfChanges } from './settings.ts';
+import { releaseOfChange } from './wire/access-changes.ts';
 
 export type OpName = Op['op'];
 
@@ -338,10 +338,10 @@ export function leavesNothing(op: Op): boolean {
 export function tooNew(ops: readonly Op[], clusterRelease: number): KvraftError | null {
   if (clusterRelease >= RELEASE) return null;
   for (const op of ops) {
-    if (op.op !== 'access' || op.change?.action !== 'set-settings') continue;
-    const release = releaseOfChanges(op.change.settings);
-    if (release > clusterRelease)
-      return upgradeRequired('changing this replicated setting', release, clusterRelease);
+    if (op.op !== 'access' || !op.change) continue;
+    const release = releaseOfChange(op.change);
+    const name = 'ifLimits' in op.change ? 'a condition on a quota' : 'changing this replicated setting';
+    if (release > clusterRelease) return upgradeRequired(name, release, clusterRelease);
   }
   return null;
 }

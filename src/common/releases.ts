@@ -249,6 +249,8 @@ const FEATURES = {
    * likewise counts the entries that a consumer group has read.
    */
   faithfulReplay: 7,
+  /** A change of a quota can require that the quota still has certain limits. */
+  conditionalQuotas: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -1,7 +1,7 @@
 /** A dialog promises only what the cluster can do, and a stale one gets a conflict. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Locator } from 'playwright-core';
+import type { Locator, Route } from 'playwright-core';
 import { connect } from '#dist/client/index.js';
 import { ConsoleFixture, noBrowser, seen } from '../support/browser.ts';
 import { freePorts } from '../support/ports.ts';
@@ -96,8 +96,15 @@ test('dialogs keep their word', { skip: noBrowser }, async (t) => {
     await client.quotas.set('secrets/', { keys: 10 });
     await open('quotas');
     await button('Edit').click();
-    await client.quotas.set('secrets/', { history: false });
+    // The other client is faster than any check that the console could make first.
+    const interfere = async (route: Route): Promise<void> => {
+      if (route.request().method() === 'POST') await client.quotas.set('secrets/', { history: false });
+      await route.continue();
+    };
+    await page.route('**/v1/access', interfere);
     await refused('Another client has changed this quota');
+    await page.unroute('**/v1/access', interfere);
+    assert.equal((await client.quotas.list())[0]?.keys.max, null);
   });
 
   await t.test('a deletion without a history is called permanent', async () => {

@@ -100,7 +100,10 @@ export function accessFailure(change: AccessChange, status: OpStatus): KvraftErr
     return new KvraftError('EXISTS', `user ${quoted(change.user)} already exists`);
   if (status === 'exists' && change.action === 'set-settings') return databasesInUse();
   if (status === 'version-mismatch')
-    return new KvraftError('VERSION_MISMATCH', 'another client has changed the users or roles');
+    return new KvraftError(
+      'VERSION_MISMATCH',
+      `another client has changed ${'prefix' in change ? 'this quota, so nothing was saved' : 'the users or roles'}`,
+    );
   if (status === 'not-applied') return notApplied(change);
   return new KvraftError('INTERNAL', `the server rejected the change with status ${status}`);
 }
@@ -141,4 +144,10 @@ function missingFor(change: AccessChange): string {
     default:
       return 'no quota is set for this prefix';
   }
+}
+
+/** The lowest cluster version that has this change. */
+export function releaseOfChange(change: AccessChange): number {
+  if ('ifLimits' in change) return releaseOf('conditionalQuotas');
+  return change.action === 'set-settings' ? releaseOfChanges(change.settings) : OLDEST_RELEASE;
 }

@@ -205,8 +205,10 @@ export class Quotas {
 
   /** Returns `too-large` if there are too many quotas. Existing keys are kept even if they exceed the new limits. */
   change(change: QuotaChange, stampMs: number): OpStatus {
-    const { action, prefix } = change;
+    const { action, prefix, ifLimits } = change;
     const old = this.#quotas.get(prefix);
+    if (ifLimits !== undefined && identityOf(ifLimits) !== identityOf(old?.limits ?? null))
+      return 'version-mismatch';
     if (old !== undefined) this.#unsaved.delete(old);
     if (action === 'remove-quota') {
       if (old === undefined) return 'not-found';
@@ -459,6 +461,10 @@ export function quotaOf(key: StateKey, bytes: Uint8Array): QuotaChange | null {
   const change = decodeAccessChange(bytes);
   return change?.action === 'set-quota' && key === keyOf(change.prefix) ? change : null;
 }
+
+const identityOf = (limits: QuotaLimits | null): string | null =>
+  limits &&
+  JSON.stringify([limits.keys, limits.bytes, limits.requests, limits.evict, limits.history !== false]);
 
 const shown = ({ prefix, limits, keys, bytes, cursor, eviction }: Quota): ShownQuota => ({
   ...{ prefix, limits, used: { keys, bytes }, isCounted: cursor === null },

@@ -68,6 +68,14 @@ const rules = optional(list(rule, limits.roleRulesMax));
 const ifVersion = optional(whole(0));
 const consent = { liftRestrictions: optional(flag), dryRun: optional(flag) };
 const limit = optional(whole(0, Number.MAX_SAFE_INTEGER - 1));
+const quotaLimits = {
+  keys: limit,
+  bytes: limit,
+  requests: limit,
+  evict: optional(oneOf(...EVICTION_POLICIES)),
+  history: optional(flag),
+};
+const ifLimits = optional(orNull(record(quotaLimits)));
 
 /** Names are in the body, because browsers and proxies would change one such as `..` in a path. */
 const changeShape = operation({
@@ -103,16 +111,8 @@ const changeShape = operation({
     label: optional(made(text, checkedLabel)),
   }),
   'remove-token': record({ op: oneOf('remove-token'), id: made(text, checkedTokenId) }),
-  'set-quota': record({
-    op: oneOf('set-quota'),
-    prefix: prefixBytes,
-    keys: limit,
-    bytes: limit,
-    requests: limit,
-    evict: optional(oneOf(...EVICTION_POLICIES)),
-    history: optional(flag),
-  }),
-  'remove-quota': record({ op: oneOf('remove-quota'), prefix: prefixBytes }),
+  'set-quota': record({ op: oneOf('set-quota'), prefix: prefixBytes, ...quotaLimits, ifLimits }),
+  'remove-quota': record({ op: oneOf('remove-quota'), prefix: prefixBytes, ifLimits }),
   enable: record({ op: oneOf('enable') }),
   disable: record({ op: oneOf('disable') }),
 });
@@ -355,11 +355,15 @@ class Changing {
       case 'remove-token':
         return this.#apply({ action: request.op, token: request.id });
       case 'set-quota': {
-        const { op: action, prefix, ...limits } = request;
-        return this.#apply({ action, prefix, ...checkedQuota(limits) });
+        const { op: action, prefix, ifLimits, ...limits } = request;
+        return this.#apply({ action, prefix, ...checkedQuota(limits), ...defined({ ifLimits }) });
       }
       case 'remove-quota':
-        return this.#apply({ action: request.op, prefix: request.prefix });
+        return this.#apply({
+          action: request.op,
+          prefix: request.prefix,
+          ...defined({ ifLimits: request.ifLimits }),
+        });
       case 'enable':
         return this.#enable();
       case 'disable':

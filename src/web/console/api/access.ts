@@ -97,8 +97,7 @@ export async function changeIfCurrent(
   seen: Access,
   accepted: readonly string[],
 ): ReturnType<typeof changeAccess> {
-  if ('prefix' in change && limitsIn(await readPages(), change.prefix) !== limitsIn(seen, change.prefix))
-    throw new KvraftError('VERSION_MISMATCH', 'another client has changed this quota, so nothing was saved');
+  if ('prefix' in change) return changeQuota(change, limitsIn(seen, change.prefix));
   const edit = editOf(change);
   if (edit === null) return changeAccess(change);
   await editAccess(edit, {
@@ -116,10 +115,27 @@ export async function changeIfCurrent(
   return {};
 }
 
-function limitsIn({ quotas }: Access, prefix: string): string | undefined {
+async function changeQuota(
+  change: Extract<AccessChange, { prefix: string }>,
+  ifLimits: object | null,
+): ReturnType<typeof changeAccess> {
+  if (supports(ownState.value?.release ?? 1, 'conditionalQuotas'))
+    return callJson('POST', 'v1/access', { json: { ...change, ifLimits } });
+  // Until the upgrade is finished, a change between this read and the write goes unnoticed.
+  if (JSON.stringify(limitsIn(await readPages(), change.prefix)) === JSON.stringify(ifLimits))
+    return changeAccess(change);
+  throw new KvraftError('VERSION_MISMATCH', 'another client has changed this quota, so nothing was saved');
+}
+
+function limitsIn({ quotas }: Access, prefix: string): object | null {
   const quota = quotas.find((each) => each.prefix === prefix);
-  return (
-    quota &&
-    JSON.stringify([quota.keys.max, quota.bytes.max, quota.requests, quota.eviction?.policy, quota.history])
-  );
+  if (quota === undefined) return null;
+  const { keys, bytes, requests, eviction, history } = quota;
+  return {
+    keys: keys.max ?? undefined,
+    bytes: bytes.max ?? undefined,
+    requests: requests ?? undefined,
+    evict: eviction?.policy,
+    history,
+  };
 }

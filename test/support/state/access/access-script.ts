@@ -22,14 +22,20 @@ export class AccessScript {
   }
 
   change(...changes: readonly AccessChange[]): void {
-    const { access, stampMs } = this.#machine;
     for (const change of changes) {
-      const number = ++this.#number;
-      const ops = [{ op: 'access', change } as const];
-      const checked = access.version === 0 ? {} : { access: { user: SERVER, version: access.version } };
-      const batch = { session: this.#session, number, lowest: number, atomic: false, ops, ...checked };
-      const reply = this.#machine.apply(encodeCommand({ command: 'batch', ...batch }), stampMs);
-      assert(reply.status === 'ok' && reply.results[0]?.status === 'ok', JSON.stringify(reply));
+      const status = this.attempt(change);
+      assert(status === 'ok', `${change.action}: ${status}`);
     }
+  }
+
+  /** Returns the status of the change. */
+  attempt(change: AccessChange): string {
+    const { access, stampMs } = this.#machine;
+    const number = ++this.#number;
+    const ops = [{ op: 'access', change } as const];
+    const checked = access.version === 0 ? {} : { access: { user: SERVER, version: access.version } };
+    const batch = { session: this.#session, number, lowest: number, atomic: false, ops, ...checked };
+    const reply = this.#machine.apply(encodeCommand({ command: 'batch', ...batch }), stampMs);
+    return reply.status === 'ok' ? String(reply.results[0]?.status) : reply.status;
   }
 }
