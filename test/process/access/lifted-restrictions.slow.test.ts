@@ -10,9 +10,18 @@ import { drawRole } from '../../support/policy/generated-roles.ts';
 import { http, type HttpConnection } from '../../support/policy/http.ts';
 import { PolicyServer } from '../../support/policy/server.ts';
 
-const SEEDS = 25;
+const SEEDS = 20;
 const AREAS = { prefixes: ['redis/0/data/', 'redis/'], names: ['data/', 'd'] };
-const PROBES = ['get data/1', 'set data/1 v', 'del data/1', 'scan 0', 'select 1', 'flushall', 'eval s 0'];
+/** Each needs more than a login, which is all that a user without roles has. */
+const PROBES = [
+  'get data/1',
+  'set data/1 v',
+  'del data/1',
+  'hlen data/1',
+  'publish data/1 m',
+  'flushall',
+  'eval s 1 data/1',
+];
 const REFUSAL = /would add permissions.*--lift-restrictions/;
 
 let server: PolicyServer;

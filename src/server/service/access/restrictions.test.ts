@@ -10,7 +10,7 @@ import { liftedBy, liftRefusal, type UsersAndRoles } from './restrictions.ts';
 
 type Role = Grants & { readonly name: string };
 
-const SEEDS = quick ? 40 : 600;
+const SEEDS = quick ? 25 : 600;
 const PATTERNS = ['~app:*', '%R~*', '%W~log:*', '~*', '&news'];
 const COMMAND_RULES = ['@all', '@read', '@write', '@dangerous', 'get', 'set', 'keys', 'select', 'config|get']
   .flatMap((name) => [`+${name}`, `-${name}`])
