@@ -17,6 +17,9 @@ export interface PasswordHash {
 /** Stands for the hash in a set without passwords, and in one that accepts any. */
 const NO_HASH = '-';
 
+/** Whether a password is from a `redis.conf` or ACL SETUSER, which includes `nopass`. */
+export const isRedisPassword = ({ input }: PasswordHash): boolean => input !== undefined;
+
 /** The hashes of the single passwords. */
 export const hashesOf = (password: PasswordHash | null): readonly string[] =>
   password === null || password.hash === NO_HASH ? [] : [password.hash, ...(password.others ?? [])];

@@ -43,7 +43,7 @@ test('a monitor on another host makes servers listen on all interfaces', () => {
   assert.equal(binds(at('localhost'), rest({ hostname: '10.0.0.20' })), '*');
 });
 
-test('a new cluster waits for all its servers, unless they are on one machine or it is told not to', () => {
+test('a new cluster waits for all its servers, unless they are on one machine or the configuration says otherwise', () => {
   const waits = (hostnames: readonly string[], rest: Partial<ConfigInput> = {}): boolean => {
     const servers = at(...hostnames).map((entry, id) => ({
       id,

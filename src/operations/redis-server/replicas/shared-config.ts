@@ -168,7 +168,7 @@ export class SharedConfig {
     this.record();
   }
 
-  /** Tells the next start whether the cluster has these rules. Call it regularly, because a single server can become a member. */
+  /** Records for the next start whether the cluster has these rules. Call it regularly, because a single server can become a member. */
   record(): void {
     const { member } = this.#parts;
     const { stage, sharedRules: recorded } = member.record;

@@ -3,7 +3,12 @@ import { silentLogger, type Logger } from '../../../base/logger.ts';
 import { Refusals } from '../refusals.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
-import { identityOf, type PasswordHash, type PasswordHasher } from '../../../common/password-hash.ts';
+import {
+  identityOf,
+  isRedisPassword,
+  type PasswordHash,
+  type PasswordHasher,
+} from '../../../common/password-hash.ts';
 import { isSecretOf, parseToken, withoutSecret } from '../../../common/token.ts';
 import type { AccessView } from '../../../state/access/access.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
@@ -151,7 +156,7 @@ export class Gate implements PrincipalHost {
       principal.isShutOut &&
       this.protectedMode?.provesSecret(credentials.token) === true
     ) {
-      principal.hasSecret();
+      principal.trustWithSecret();
       return this.#setup.clock.defer(() => done(null));
     }
     const answer = (login: Login | null): void => {
@@ -260,7 +265,7 @@ export class Gate implements PrincipalHost {
     const checked = (matches: boolean | KvraftError): void => {
       if (matches instanceof KvraftError) done(matches);
       else if (!matches || user === undefined || hash === null) done(null);
-      else if (hash.input !== undefined && protocol !== 'redis' && peer.isOwner !== true) {
+      else if (isRedisPassword(hash) && protocol !== 'redis' && peer.isOwner !== true) {
         this.#recordFailure(principal, credentials);
         this.legacy.noteRefusedPassword(principal, name);
         done(unauthenticated(REDIS_PASSWORD_ELSEWHERE));
@@ -286,14 +291,17 @@ export class Gate implements PrincipalHost {
   }
 }
 
-/** See `Login.lasts`. Only ACL rules store passwords with an `input`. */
-const lasts = ({ protocol }: Principal, { by }: Login): boolean =>
-  protocol === 'redis' && typeof by === 'object' && 'password' in by && by.password.input !== undefined;
+const isByRedisPassword = ({ by }: Login): boolean =>
+  by !== 'certificate' && 'password' in by && isRedisPassword(by.password);
 
-function legacyRefusal({ user, by }: Login): KvraftError {
-  const hasRedisPassword = by !== 'certificate' && 'password' in by && by.password.input === 'sha256';
+/** See `Login.lasts`. */
+const lasts = ({ protocol }: Principal, login: Login): boolean =>
+  protocol === 'redis' && isByRedisPassword(login);
+
+function legacyRefusal(login: Login): KvraftError {
+  const { user } = login;
   return unauthenticated(
-    hasRedisPassword && user !== DEFAULT_USER
+    isByRedisPassword(login) && user !== DEFAULT_USER
       ? `the Redis password of ${user} is not valid on this connection: use TLS, and a token from kvraft token create ${user}`
       : `this cluster does not admit the user ${user} on this connection: use TLS, and a user with a password or token of its own`,
   );

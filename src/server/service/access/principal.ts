@@ -71,7 +71,7 @@ export class Principal {
   #seenPeriod = -1;
   #isCounted = false;
   #hasRequested = false;
-  /** Whether protected mode has no objection to the connection, whoever logs in on it. */
+  /** Whether protected mode has no objection to the connection, regardless of its user. */
   #isTrusted: boolean;
 
   constructor(host: PrincipalHost, peer = UNKNOWN_PEER, protocol = 'rpc') {
@@ -83,7 +83,7 @@ export class Principal {
   }
 
   /** Records that the client has the cluster secret. That counts only while authentication is disabled. */
-  hasSecret(): void {
+  trustWithSecret(): void {
     this.#isTrusted = true;
   }
 

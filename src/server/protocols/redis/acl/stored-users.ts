@@ -17,6 +17,7 @@ import {
   COST,
   hashesOf,
   identityOf,
+  isRedisPassword,
   passwordSetOf,
   SALT_BYTES,
   type PasswordHash,
@@ -94,7 +95,7 @@ export function storedUser(access: AccessView, name: string): AclUser | null {
 
 /** Whether rules can add passwords to a stored one. They cannot after `kvraft user password`. */
 export const isPasswordSet = (password: PasswordHash): boolean =>
-  password.input !== undefined && String(password.cost) === String(COST);
+  isRedisPassword(password) && String(password.cost) === String(COST);
 
 /** Returns the scrypt hash of a digest, in base64. */
 export type Derive = (digest: string, salt: Buffer) => Promise<string>;
