@@ -8,7 +8,8 @@ import {
   type Commands,
   type Send,
 } from '../api/collections/commands.ts';
-import { readParts, type Row, type Source } from '../api/collections/read.ts';
+import { digestWith, type Hash } from '../api/collections/digest.ts';
+import type { Row, Source } from '../api/collections/read.ts';
 import { KvraftError } from '../common/errors.ts';
 import type { Client, Fence } from './index.ts';
 import { KvClient } from './kv-client.ts';
@@ -60,33 +61,11 @@ function answersOf(reply: Uint8Array): readonly RedisReply[] {
   return answers as readonly RedisReply[];
 }
 
-/** Equal for equal collections, whatever server holds them. It leaves out the idle times of pending entries. */
-export async function digestOf(
-  source: Source,
-  normalize: (row: Row) => Row | null = (row) => comparable(source.type, row),
-): Promise<string> {
-  const { type } = source;
-  const hash = createHash('sha256').update(type);
-  // Each server scans a hash or a set in its own order.
-  let sum = 0n;
-  for await (const { rows } of readParts(source)) {
-    for (const row of rows) {
-      const normalized = normalize(row);
-      if (normalized === null) continue;
-      const text = JSON.stringify(normalized);
-      if (type === 'hash' || type === 'set')
-        sum += BigInt(`0x${createHash('sha1').update(text).digest('hex')}`);
-      else hash.update(text);
-    }
-  }
-  return hash.update(sum.toString(16)).digest('hex');
-}
+export const createSha256 = (): Hash => createHash('sha256');
 
-export function comparable(type: Source['type'], row: Row): Row {
-  // Versions of Redis print the same score with different digits.
-  if (type === 'zset') return row.with(1, String(Number(row[1]?.replace('inf', 'Infinity'))));
-  return type === 'stream' && row[0] === 'pending' ? row.with(4, '') : row;
-}
+/** See `digestWith`. */
+export const digestOf = (source: Source, normalize?: (row: Row) => Row | null): Promise<string> =>
+  digestWith(createSha256, source, normalize);
 
 /** The error for a command that needs the value of a key. */
 export const wrongType = (key: string, type: string, consequence: string): KvraftError =>

@@ -5,7 +5,7 @@ import { bufferOf } from '../base/buffer-of.ts';
 import { bytesOf, textOf } from '../base/byte-strings.ts';
 import { nodeClock } from '../base/node-clock.ts';
 import { utf8OrNull } from '../base/utf8.ts';
-import { redisOf } from './collections.ts';
+import { createSha256, redisOf } from './collections.ts';
 import type { BatchOperation, Client, Entry, ReadOptions, StoredValue } from './index.ts';
 import { KvClient } from './kv-client.ts';
 import { versionAt } from './past.ts';
@@ -19,6 +19,7 @@ export function keyStoreOf(
   const writer = KvClient.bringingBack(client);
   return {
     clock: nodeClock,
+    createHash: createSha256,
     async get(key, at) {
       const entry = await client.get(bytesOf(key), { signal, ...(at !== undefined && { at }) });
       return entry && entryAsStored(entry, nodeClock.monotonicMs());
@@ -26,8 +27,13 @@ export function keyStoreOf(
     async versionsOf(keys) {
       return (await client.getMany(keys.map(bytesOf), { signal })).map((entry) => entry?.version ?? null);
     },
-    range({ start, end }, at) {
+    async getBatch(keys) {
+      const entries = await client.getMany(keys.map(bytesOf), { signal });
+      return entries.map((entry) => entry && entryAsStored(entry, nodeClock.monotonicMs()));
+    },
+    range({ start, end }, at, limit) {
       const bounds = {
+        ...(limit !== undefined && { limit }),
         ...(start !== '' && { start: bytesOf(start) }),
         ...(end !== null && { end: bytesOf(end) }),
       };

@@ -1,5 +1,6 @@
 /** The JSON of `/v1/cluster`, which the server writes and the console reads. */
 import type { BackupReport } from '../backup-notes.ts';
+import type { Flush } from '../redis/flushes.ts';
 import type { Problem } from './problems.ts';
 
 /** A server's host and ports. Each element of `clients` has the form `http:8100`. */
@@ -42,6 +43,8 @@ export interface ServerState {
   /** The time up to which the continuous backup can restore every write, or null if it has no complete snapshot. */
   readonly backupRestorableAt: number | null;
   readonly backupReport?: BackupReport;
+  /** The latest flushes, oldest first. Only administrators get them. */
+  readonly redisFlushes?: readonly Flush[];
   /** The last backup that `kvraft backup --every` has taken and its interval, or null. */
   readonly backupSchedule: { readonly takenAtMs: number; readonly everyMs: number } | null;
   readonly refusal: string;

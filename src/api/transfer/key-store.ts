@@ -5,6 +5,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { lineOfBinary, lineOfText } from '../../base/escape-line.ts';
 import { toJson, type CollectionType, type JsonBytes, type Send } from '../collections/commands.ts';
+import type { Hash } from '../collections/digest.ts';
 import type { Quota } from '../http/access.ts';
 import type { KeyRange } from '../transaction.ts';
 
@@ -46,11 +47,15 @@ export type KeyWrite =
 /** Writes accept keys and values of any size that some protocol can store. */
 export interface KeyStore {
   readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
+  readonly createHash: () => Hash;
   /** Reads a key as it is now, or at a version. */
   get(key: string, at?: number): Promise<StoredKey | null>;
   /** The current version of each key, or null for a missing one. */
   versionsOf(keys: readonly string[]): Promise<readonly (number | null)[]>;
-  range(bounds: KeyRange, at?: number): StoredRange;
+  /** Reads keys that are in their order and close together, as in a batch of a scan. A missing one is null. */
+  getBatch(keys: readonly string[]): Promise<readonly (StoredKey | null)[]>;
+  /** `keysMax` is the number of keys after which the caller stops reading. */
+  range(bounds: KeyRange, at?: number, keysMax?: number): StoredRange;
   /** The number of keys with a prefix, or `max` if there are more. */
   count(prefix: string, max: number): Promise<number>;
   /** The current version of the store. The user must be allowed to read some keys with the prefix. */

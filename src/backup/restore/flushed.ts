@@ -1,7 +1,7 @@
 /** Brings back flushed keys: a restore of a prefix whose source is the history, or else the cluster's backup. */
 import type { Flush } from '../../api/redis/flushes.ts';
-import { partsWithHistory } from '../../api/transfer/history.ts';
-import { quotedKey } from '../../api/transfer/key-store.ts';
+import { InterruptedMerge, type MergeRules } from '../../api/transfer/merge.ts';
+import { needsBackup, planFlushUndo } from '../../api/transfer/undo-flush.ts';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import type { Client, Moment } from '../../client/index.ts';
 import { keyStoreOf } from '../../client/key-store.ts';
@@ -10,8 +10,6 @@ import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { timeText } from '../archive/timelines.ts';
 import { backupFactsOf } from '../cluster-notes.ts';
-import { InterruptedMerge, planMerge, runMerge, type MergeRules } from './merge.ts';
-import { PastKeys } from './past-keys.ts';
 import { restoreKeys, type RestoreRequest, type RestoreResult } from './restore.ts';
 
 interface Request extends RestoreRequest, Pick<MergeRules, 'advise'> {
@@ -46,8 +44,7 @@ export async function restoreFlushed(
   try {
     return { ...(await fromHistory(client, to, request)), takenAt: flush && timeText(flush.timeMs) };
   } catch (error) {
-    // The history can also end while it is being read. The backup then continues where it has stopped.
-    if (!(error instanceof KvraftError && ['COMPACTED', 'WRONG_TYPE'].includes(error.code))) throw error;
+    if (!needsBackup(error)) throw error;
     return continueAfter(error, async () => {
       const location = await ownBackup().catch((cause: unknown) => {
         throw new KvraftError('COMPACTED', `${messageOf(cause)}, with --backup`, { cause });
@@ -80,23 +77,21 @@ async function continueAfter(
 async function fromHistory(client: Client, to: Moment, request: Request) {
   const { prefix, into, reporter, signal } = request;
   const at = await versionBeforeDeletion(client, prefix, to, signal);
-  const { parts, skipped } = await partsWithHistory(keyStoreOf(client, signal), encodeUtf8(prefix));
   reporter.info(`${request.dryRun ? 'reading' : 'restoring'} the history as of version ${at}`);
-  const warn = (warning: string): void => reporter.notice(`warning: ${warning}`);
-  for (const each of skipped)
-    warn(`skipping the prefix ${quotedKey(each)}, whose history a quota turns off; --backup includes it`);
-  const progress = reporter.progress('restoring', 'keys');
-  const open = async (): Promise<PastKeys> => new PastKeys(client, { prefix, into, parts, at, signal });
-  const merge = { ...request, client, progress, warn, open, isInPlace: into === undefined };
-  const plan = await planMerge(merge, await open());
+  const plan = await planFlushUndo(keyStoreOf(client, signal), {
+    ...request,
+    prefix: encodeUtf8(prefix),
+    into: into === undefined ? into : encodeUtf8(into),
+    at,
+    warn: (warning) => reporter.notice(`warning: ${warning}`),
+  });
   const { found, conflict, total } = plan;
-  if (found.missing.count + found.same.count + found.changed.count + found.expired === 0)
-    throw new KvraftError('NOT_FOUND', `version ${at} has no keys with the prefix ${JSON.stringify(prefix)}`);
   const result = { location: 'history', versionsAbove: null, found, conflict };
   if (request.dryRun) return { ...result, kind: 'prefix-preview', restored: total } as const;
+  const progress = reporter.progress('restoring', 'keys');
   return {
     ...result,
     kind: 'prefix',
-    restored: await runMerge(merge, plan).finally(() => progress.end()),
+    restored: await plan.run(progress).finally(() => progress.end()),
   } as const;
 }

@@ -1,12 +1,14 @@
 /** Restores the keys with one prefix into a cluster that can have other keys. */
 import { parseReply } from '../../api/rpc/rpc-replies.ts';
+import { quotedKey } from '../../api/transfer/key-store.ts';
+import type { Comparison } from '../../api/transfer/merge-passes.ts';
+import { planMerge, runMerge, type MergePlan, type MergeRules } from '../../api/transfer/merge.ts';
 import { counted } from '../../base/counted.ts';
 import { mayRepeat } from '../../client/restorer.ts';
 import { databaseCount } from '../../client/databases.ts';
+import { keyStoreOf } from '../../client/key-store.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { ask } from '../promised.ts';
-import { planMerge, runMerge, type MergePlan, type MergeRules } from './merge.ts';
-import type { Comparison } from './prefix-keys.ts';
 import { SavedKeys, type Selection } from './saved-keys.ts';
 import type { BackupSource } from '../source.ts';
 import { versionFloorOf, type RestoreEffects, type Restoring } from './context.ts';
@@ -25,7 +27,13 @@ export async function restoreSome(
   const { client, signal, source, warn } = restoring;
   const databases = await databaseCount(client, { signal });
   const open = async (): Promise<SavedKeys> => new SavedKeys(await source.open(), selection, databases);
-  const merge = { ...rules, ...restoring, open, isInPlace: selection.into === undefined };
+  const merge = {
+    ...rules,
+    ...restoring,
+    store: keyStoreOf(client, signal),
+    open,
+    isInPlace: selection.into === undefined,
+  };
   const keys = await open();
   const plan = await planMerge(merge, keys);
   const { found, conflict, total } = plan;
@@ -52,7 +60,7 @@ function nothingSelected(
 
 const mixing = ({ missing, changed }: Comparison): string =>
   `this mixes ${counted(missing.count, 'key')} from the backup with ${counted(changed.count, 'newer key')}, such as ` +
-  `${JSON.stringify(String(changed.examples[0]))}. If they belong together, restore them elsewhere instead, with --into or --into-db`;
+  `${quotedKey(changed.examples[0] ?? '')}. If they belong together, restore them elsewhere instead, with --into or --into-db`;
 
 /**
  * This cluster's versions must be above those of the backup's cluster, so that clients never see a version or

@@ -2,7 +2,8 @@
 import { databaseOf, databasePrefix, DEFAULT_DATABASES, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { redisKeyOf, type CollectionType, type RedisKey } from '../../api/collections/commands.ts';
-import type { Source } from '../../api/collections/read.ts';
+import { BATCH, type KeySource, type SavedKey } from '../../api/transfer/key-source.ts';
+import { jsonOf } from '../../client/key-store.ts';
 import { invalid } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { decodeReserved, RESERVED_KEY } from '../../state/backup/backup-block.ts';
@@ -17,28 +18,6 @@ export interface Selection {
   /** Replaces `prefix` in the restored keys. */
   readonly into?: string | undefined;
 }
-
-/** A key of an earlier state. */
-export interface SavedKey {
-  /** Its name in the cluster. */
-  readonly key: Buffer;
-  readonly value: Uint8Array;
-  readonly flags: number;
-  /** The TTL that it gets if it is written now, or null if it does not expire. */
-  readonly ttlMs: () => number | null;
-  /** Where its elements are read. If present, `value` is only a description. */
-  readonly collection: Source | undefined;
-}
-
-/** One pass over the selected keys of an earlier state, in their order. */
-export interface KeySource {
-  /** The number of selected keys so far whose TTL has run out since. They are in no batch. */
-  readonly expired: number;
-  batches(): AsyncGenerator<SavedKey[], undefined>;
-}
-
-/** A batch ends at either limit. The bytes include the pages of collections. */
-export const BATCH = { keys: 500, bytes: 1024 * 1024 } as const;
 
 /** One pass over a backup. Its private members take keys with one byte per character. */
 export class SavedKeys implements KeySource {
@@ -105,8 +84,8 @@ export class SavedKeys implements KeySource {
     checkDestination(key, destination);
     if (isRedisKey) checkDatabase(key, destination, type, this.#databases);
     return {
-      key: Buffer.from(destination, 'latin1'),
-      value,
+      key: destination,
+      value: jsonOf(value),
       flags,
       ttlMs: () => (expiresAtMs === 0 ? null : Math.max(1, leftMs())),
       collection: type && {

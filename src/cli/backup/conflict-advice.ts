@@ -1,8 +1,8 @@
 /** What `restore` and `undo` offer when newer keys conflict with those that would come back. */
 import { redisKeyOf } from '../../api/collections/commands.ts';
 import { databasePrefix } from '../../api/redis/request.ts';
-import type { Conflict } from '../../backup/restore/merge.ts';
-import { textOf } from '../../base/byte-strings.ts';
+import type { Conflict } from '../../api/transfer/merge.ts';
+import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { databaseCount } from '../../client/databases.ts';
 import type { Client } from '../../client/index.ts';
@@ -35,11 +35,11 @@ interface Wording {
 export const adviceOf =
   (client: Client, signal: AbortSignal, { choices = '', intoOther }: Wording) =>
   async ({ key, queue }: Conflict): Promise<string> => {
-    const { database } = redisKeyOf(textOf(key)) ?? {};
+    const { database } = redisKeyOf(key) ?? {};
     if (database === undefined) return choices;
     const other = await emptyDatabase(client, database, signal);
     // The other keys belong where the application looks for them.
-    const name = queue === null ? '' : (redisKeyOf(queue.toString())?.name ?? '');
+    const name = queue === null ? '' : (redisKeyOf(decodeUtf8(queue))?.name ?? '');
     const target = `${other ?? '<number>'}${name === '' ? '' : ` --prefix ${shellWord(name)}`}`;
     const apart = `to bring the earlier keys back into an empty database, ${intoOther(database, target)}`;
     return queue === null

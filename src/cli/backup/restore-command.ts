@@ -16,7 +16,7 @@ import {
   skipEntryOption,
 } from './options.ts';
 import { findOwnBackup } from './own-backup.ts';
-import { existingChoices } from '../../backup/restore/prefix-keys.ts';
+import { existingChoices } from '../../api/transfer/merge-passes.ts';
 import { Replacing, type ReplacingOptions } from './replacing.ts';
 import { printResult, reporterFor } from './restore-report.ts';
 import { discardRestore } from '../../backup/restore/full.ts';

@@ -1,9 +1,10 @@
 /** What a restore has changed, or would change in a dry run. */
 import type { DataSummary } from '../../api/restore-status.ts';
 import { ageText } from '../../base/age-text.ts';
+import { bytesOf, decodeUtf8, textOf } from '../../base/byte-strings.ts';
 import { counted } from '../../base/counted.ts';
 import { lineText } from '../../base/escape.ts';
-import type { Comparison, KeyGroup } from '../../backup/restore/prefix-keys.ts';
+import type { Comparison, KeyGroup } from '../../api/transfer/merge-passes.ts';
 import type { Replacement } from '../../backup/restore/replace.ts';
 import type { RestoreRequest, RestoreResult } from '../../backup/restore/restore.ts';
 import type { Reporter } from '../../common/reporter.ts';
@@ -131,7 +132,7 @@ function destinationText(into: string, naming: KeyNaming): string {
 function named(found: Comparison, naming: KeyNaming): Comparison {
   const group = ({ count, examples }: KeyGroup): KeyGroup => ({
     count,
-    examples: examples.map((key) => Buffer.from(naming.nameOf(key))),
+    examples: examples.map((key) => textOf(Buffer.from(naming.nameOf(bytesOf(key))))),
   });
   return { ...found, missing: group(found.missing), changed: group(found.changed) };
 }
@@ -146,7 +147,7 @@ function comparisonJson({ missing, changed, same, expired }: Comparison): object
     changed: changed.count,
     same: same.count,
     expired,
-    examples: { missing: missing.examples.map(String), changed: changed.examples.map(String) },
+    examples: { missing: missing.examples.map(decodeUtf8), changed: changed.examples.map(decodeUtf8) },
   };
 }
 
@@ -162,5 +163,5 @@ function comparisonLines({ missing, changed, same, expired }: Comparison, verb: 
 
 function groupLines({ count, examples }: KeyGroup, title: string): string[] {
   const rest = count > examples.length ? [`  and ${count - examples.length} more`] : [];
-  return count === 0 ? [] : [title, ...examples.map((key) => `  ${lineText(key)}`), ...rest];
+  return count === 0 ? [] : [title, ...examples.map((key) => `  ${lineText(bytesOf(key))}`), ...rest];
 }

@@ -13,8 +13,8 @@ import {
   type Undone,
   type UndoRules,
 } from '../../api/transfer/undo.ts';
-import { planMerge } from '../../backup/restore/merge.ts';
-import { PastKeys } from '../../backup/restore/past-keys.ts';
+import { planMerge } from '../../api/transfer/merge.ts';
+import { PastKeys } from '../../api/transfer/past-keys.ts';
 import { bytesOf, encodeUtf8 } from '../../base/byte-strings.ts';
 import { counted } from '../../base/counted.ts';
 import type { Client, Moment } from '../../client/index.ts';
@@ -240,8 +240,8 @@ async function checkQueues(
   const advise = adviceOf(client, signal, {
     intoOther: (database, other) => `run kvraft undo --flush --to ${at} --db ${database} --into-db ${other}`,
   });
-  const check = { client, signal, warn, advise, allowMixing, existing: 'keep' } as const;
-  const { conflict } = await planMerge(check, new PastKeys(client, { prefix, parts, at, signal }));
+  const check = { store, warn, advise, allowMixing, existing: 'keep' } as const;
+  const { conflict } = await planMerge(check, new PastKeys(store, { prefix: encodeUtf8(prefix), parts, at }));
   return { checkedAt, conflict };
 }
 

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { planMerge, runMerge } from '#dist/backup/restore/merge.js';
-import type { SavedKey } from '#dist/backup/restore/saved-keys.js';
+import { planMerge, runMerge } from '#dist/api/transfer/merge.js';
+import type { SavedKey } from '#dist/api/transfer/key-source.js';
 import { undoFlush } from '#dist/cli/backup/undo-flush.js';
 import type { ClientSession } from '#dist/cli/connection/session.js';
 import { partsWithHistory } from '#dist/api/transfer/history.js';
-import { PastKeys } from '#dist/backup/restore/past-keys.js';
+import { PastKeys } from '#dist/api/transfer/past-keys.js';
 import { keyStoreOf } from '#dist/client/key-store.js';
 import { connect } from '#dist/client/index.js';
 import { noProgress } from '#dist/common/reporter.js';
@@ -126,11 +126,11 @@ test('after a flush', async (t) => {
         await addJobs(100, 'old');
         const [at, prefix, { signal }] = [await mark(), 'redis/', new AbortController()];
         await redis.flushall();
-        const { parts } = await partsWithHistory(keyStoreOf(db, signal), prefix);
-        const open = async () => new PastKeys(db, { prefix, parts, at, signal });
+        const store = keyStoreOf(db, signal);
+        const { parts } = await partsWithHistory(store, prefix);
+        const open = async () => new PastKeys(store, { prefix, parts, at });
         const merge = {
-          client: db,
-          signal,
+          store,
           open,
           isInPlace: true,
           progress: noProgress,
@@ -156,8 +156,9 @@ test('after a flush', async (t) => {
         await redis.expire('bull:sms:events', 5_000);
         const [at, prefix, { signal }] = [await mark(), 'redis/', new AbortController()];
         await redis.flushall();
-        const { parts } = await partsWithHistory(keyStoreOf(db, signal), prefix);
-        const past = () => new PastKeys(db, { prefix, parts, at, signal });
+        const store = keyStoreOf(db, signal);
+        const { parts } = await partsWithHistory(store, prefix);
+        const past = () => new PastKeys(store, { prefix, parts, at });
         let passes = 0;
         // The other client runs after each key of the pass that writes the collections.
         async function* batches(): AsyncGenerator<SavedKey[], undefined> {
@@ -176,8 +177,7 @@ test('after a flush', async (t) => {
         }
         const open = async () => ({ expired: 0, batches });
         const merge = {
-          client: db,
-          signal,
+          store,
           open,
           isInPlace: true,
           progress: noProgress,

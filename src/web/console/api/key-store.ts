@@ -2,6 +2,7 @@
 import { fromJson, type CollectionType, type JsonBytes } from '../../../api/collections/commands.ts';
 import type { KeyRange } from '../../../api/transaction.ts';
 import type { KeyStore, KeyWrite, StoredKey, StoredRange } from '../../../api/transfer/key-store.ts';
+import { Sha256 } from '../../../base/sha256.ts';
 import { utf8OrNull } from '../../../base/utf8.ts';
 import { hasCode, KvraftError } from '../../../common/errors.ts';
 import { escapedOf, rawOf, toBase64 } from '../keys/key-text.ts';
@@ -44,7 +45,17 @@ export function keyStoreOf(signal: AbortSignal): KeyStore {
   const get: KeyStore['get'] = (key, at) => readKey(key, at, signal);
   return {
     clock: { monotonicMs: () => performance.now(), wallMs: () => Date.now() },
+    createHash: () => new Sha256(),
     get,
+    async getBatch(keys) {
+      const [start, last] = [keys[0], keys.at(-1)];
+      if (start === undefined) return [];
+      // One scan takes far fewer requests than a read of each key.
+      const found = new Map<string, StoredKey | null>(keys.map((key) => [key, null]));
+      for await (const stored of new PagedRange({ start, end: `${last}\0` }, undefined, signal))
+        if (found.has(stored.key)) found.set(stored.key, stored);
+      return [...found.values()];
+    },
     versionsOf: (keys) => Promise.all(keys.map(async (key) => (await get(key))?.version ?? null)),
     range: (bounds, at) => new PagedRange(bounds, at, signal),
     async count(prefix, max) {
@@ -53,7 +64,7 @@ export function keyStoreOf(signal: AbortSignal): KeyStore {
     },
     version: async (prefix) =>
       (await list<Page>([`prefix=${escapedOf(prefix)}`, 'limit=1', 'exact=true'], signal)).version,
-    write: async (write) => (await batch([write]))[0] ?? 0,
+    write: gathering(batch),
     batch,
     redisReader: (at) => readRedis(signal, atField(at)),
     redisWriter(unchanged) {
@@ -63,6 +74,38 @@ export function keyStoreOf(signal: AbortSignal): KeyStore {
     },
     quotas: async () =>
       (await readPages()).quotas.map((quota) => ({ ...quota, prefix: rawOf(quota.prefix) })),
+  };
+}
+
+/** The limits of the writes that share a request. */
+const GATHERED = { writes: 100, chars: 64 * 1_024 } as const;
+
+/** Sends the small writes of one turn together, because a browser has only a few requests in flight. */
+function gathering(batch: KeyStore['batch']): KeyStore['write'] {
+  const alone: KeyStore['write'] = async (write) => (await batch([write]))[0] ?? 0;
+  let open: { readonly writes: KeyWrite[]; chars: number; readonly sent: Promise<readonly number[]> } | null =
+    null;
+  return async (write) => {
+    const chars = JSON.stringify(write).length;
+    if (open === null || open.writes.length === GATHERED.writes || open.chars + chars > GATHERED.chars) {
+      const writes: KeyWrite[] = [];
+      const sent = Promise.resolve().then(() => {
+        if (open?.writes === writes) open = null;
+        return batch(writes);
+      });
+      open = { writes, chars: 0, sent };
+    }
+    const { writes, sent } = open;
+    const at = writes.push(write) - 1;
+    open.chars += chars;
+    try {
+      return (await sent)[at] ?? 0;
+    } catch (error) {
+      // A batch is atomic, but each write must have its own outcome.
+      if (writes.length > 1 && error instanceof KvraftError && error.outcome === 'not-applied')
+        return alone(write);
+      throw error;
+    }
   };
 }
 

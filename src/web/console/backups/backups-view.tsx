@@ -6,6 +6,7 @@ import { account } from '../api/account.ts';
 import { cluster, isHealthy, ownState, problems } from '../api/cluster.ts';
 import { Problems } from '../cluster/problems.tsx';
 import { Command } from '../shell/command.tsx';
+import { Flushes } from './flushes.tsx';
 
 const MINUTE_MS = 60_000;
 
@@ -26,6 +27,7 @@ export function BackupsView() {
       <h1>Backups</h1>
       {state === null ? <p class="quiet">Loading …</p> : <Records state={state} />}
       <Problems problems={backupProblems()} />
+      <Flushes />
       <Restore />
       <div class="start-hint">
         <h2>Take a backup</h2>

@@ -1,14 +1,12 @@
 /** Compares the keys of an earlier state with those of a cluster, and writes them. */
-import { redisKeyOf, type RedisKey, type Send } from '../../api/collections/commands.ts';
-import { copyCollection, hasExpiredWhole } from '../../api/collections/copy.ts';
-import { isOvertaken } from '../../api/collections/read.ts';
-import { textOf } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../common/errors.ts';
-import type { Client, Entry } from '../../client/index.ts';
-import { KvClient } from '../../client/kv-client.ts';
-import { digestOf, redisOf } from '../../client/collections.ts';
+import { hasCode } from '../../common/errors.ts';
+import { fromJson, redisKeyOf, type RedisKey } from '../collections/commands.ts';
+import { copyCollection, hasExpiredWhole } from '../collections/copy.ts';
+import { digestWith } from '../collections/digest.ts';
+import { isOvertaken } from '../collections/read.ts';
+import type { KeySource, SavedKey } from './key-source.ts';
+import type { KeyStore, StoredKey } from './key-store.ts';
 import { isQueueType, QueueCheck, type Finding } from './queue-check.ts';
-import type { KeySource, SavedKey } from './saved-keys.ts';
 import { settled, StagedQueues, type QueueKey } from './staged-queues.ts';
 
 /** The ways to handle an existing key whose value differs from the backup. */
@@ -18,7 +16,7 @@ export type Existing = (typeof existingChoices)[number];
 export interface KeyGroup {
   count: number;
   /** The first few keys. */
-  readonly examples: Buffer[];
+  readonly examples: string[];
 }
 
 /** How the keys of a backup compare with those in the cluster. */
@@ -37,12 +35,12 @@ export interface Comparison {
 const EXAMPLES_MAX = 10;
 
 /** Compares the selected keys with the keys in the cluster. */
-export async function compare(client: Client, keys: KeySource, signal: AbortSignal): Promise<Comparison> {
+export async function compare(store: KeyStore, keys: KeySource): Promise<Comparison> {
   const empty = (): KeyGroup => ({ count: 0, examples: [] });
   const groups = { missing: empty(), same: empty(), changed: empty() };
   const check = new QueueCheck();
   for await (const saved of keys.batches()) {
-    for (const [{ key, collection }, how] of await inCluster(client, saved, signal)) {
+    for (const [{ key, collection }, how] of await inCluster(store, saved)) {
       if (groups[how].count++ < EXAMPLES_MAX) groups[how].examples.push(key);
       check.add(key, collection?.type, how);
     }
@@ -52,7 +50,6 @@ export async function compare(client: Client, keys: KeySource, signal: AbortSign
 
 interface Pass {
   readonly existing: Existing;
-  readonly signal: AbortSignal;
   /** The other keys are only compared. */
   readonly writes: (key: SavedKey) => boolean;
   /** Receives the number of keys written since its last call. */
@@ -61,20 +58,19 @@ interface Pass {
 
 /** Restores missing keys, and also changed keys if `existing` is `replace`. In the result, a key that another client created first has changed. */
 export async function writeKeys(
-  client: Client,
+  store: KeyStore,
   keys: KeySource,
-  { existing, signal, writes, onWritten }: Pass,
+  { existing, writes, onWritten }: Pass,
 ): Promise<QueueCheck> {
   const check = new QueueCheck();
-  const writer = KvClient.bringingBack(client);
   for await (const saved of keys.batches()) {
-    const compared = await inCluster(client, saved, signal);
+    const compared = await inCluster(store, saved);
     // The client sends calls from the same event-loop iteration together.
     let count = 0;
     const results = await settled(
       compared.map(async ([key, how]) => {
         const isWanted = how === 'missing' || (existing === 'replace' && how === 'changed');
-        const isWritten = isWanted && writes(key) ? await write(writer, key, existing, signal) : null;
+        const isWritten = isWanted && writes(key) ? await write(store, key, existing) : null;
         if (isWritten === true) count++;
         return isWritten;
       }),
@@ -90,77 +86,78 @@ export async function writeKeys(
  * that was left out because another client has created that key.
  */
 export async function writeQueues(
-  client: Client,
+  store: KeyStore,
   keys: KeySource,
   planned: QueueCheck,
-  { signal, onWritten }: Pick<Pass, 'signal' | 'onWritten'>,
-): Promise<Buffer[]> {
+  { onWritten }: Pick<Pass, 'onWritten'>,
+): Promise<string[]> {
   const isPlanned = (saved: SavedKey): saved is QueueKey =>
-    isQueueType(saved.collection?.type) && !planned.existingQueues.has(textOf(saved.key));
-  await using queues = new StagedQueues(redisOf(client, signal).write, onWritten);
-  for await (const saved of keys.batches()) await queues.add(saved.filter(isPlanned));
-  await queues.finish();
-  return queues.taken;
+    isQueueType(saved.collection?.type) && !planned.existingQueues.has(saved.key);
+  const queues = new StagedQueues(store.redisWriter(), onWritten);
+  try {
+    for await (const saved of keys.batches()) await queues.add(saved.filter(isPlanned));
+    await queues.finish();
+    return queues.taken;
+  } finally {
+    await queues.close();
+  }
 }
 
 async function inCluster(
-  client: Client,
+  store: KeyStore,
   saved: readonly SavedKey[],
-  signal: AbortSignal,
 ): Promise<(readonly [SavedKey, Finding])[]> {
-  const entries = await client.getMany(
-    saved.map(({ key }) => key),
-    { signal },
-  );
-  const { send } = redisOf(client, signal);
-  const compared = saved.map(async (key, i) => {
-    const entry = entries[i] ?? null;
-    return [key, entry === null ? 'missing' : (await isSame(key, entry, send)) ? 'same' : 'changed'] as const;
+  const current = await store.getBatch(saved.map(({ key }) => key));
+  const compared = saved.map(async (key, at) => {
+    const now = current[at] ?? null;
+    return [key, now === null ? 'missing' : (await isSame(store, key, now)) ? 'same' : 'changed'] as const;
   });
   return Promise.all(compared);
 }
 
 async function isSame(
+  store: KeyStore,
   { key, flags, value, collection }: SavedKey,
-  entry: Entry,
-  send: Send,
+  now: StoredKey,
 ): Promise<boolean> {
-  if (
-    flags !== entry.flags ||
-    collection?.type !== entry.collection ||
-    Buffer.compare(value, entry.value) !== 0
-  )
+  if (flags !== now.flags || collection?.type !== now.collection || fromJson(value) !== fromJson(now.value))
     return false;
   if (collection === undefined) return true;
+  const current = { ...collection, ...destinationOf(key), send: store.redisReader() };
   try {
-    return (await digestOf({ ...collection, ...destinationOf(key), send })) === (await digestOf(collection));
+    return (await digestWith(store.createHash, current)) === (await digestWith(store.createHash, collection));
   } catch (error) {
     if (isOvertaken(error)) return false;
     throw error;
   }
 }
 
-const destinationOf = (key: Buffer): RedisKey => redisKeyOf(textOf(key)) as RedisKey;
+const destinationOf = (key: string): RedisKey => redisKeyOf(key) as RedisKey;
 
 /** Returns false if the key was not written, because another client created it first or all its fields have expired. */
 async function write(
-  client: Client,
+  store: KeyStore,
   { key, value, flags, ttlMs, collection }: SavedKey,
   existing: Existing,
-  signal: AbortSignal,
 ): Promise<boolean> {
+  const replaces = existing === 'replace';
   if (collection !== undefined) {
-    if (existing === 'replace' && (await hasExpiredWhole(collection, Date.now()))) return false;
-    const to = { ...destinationOf(key), write: redisOf(client, signal).write, ttlMs };
-    return copyCollection(collection, { ...to, replaces: existing === 'replace' });
+    if (replaces && (await hasExpiredWhole(collection, store.clock.wallMs()))) return false;
+    return copyCollection(collection, { ...destinationOf(key), write: store.redisWriter(), ttlMs, replaces });
   }
   const ttl = ttlMs();
-  const options = { signal, flags, ...(ttl !== null && { ttl }) };
   try {
-    await client.put(key, value, existing === 'replace' ? options : { ...options, ifAbsent: true });
+    await store.write({
+      op: 'put',
+      key,
+      value,
+      flags,
+      ...(ttl !== null && { ttl }),
+      ...(!replaces && { ifVersion: null }),
+    });
     return true;
   } catch (error) {
-    if (error instanceof KvraftError && error.code === 'EXISTS') return false;
+    if (hasCode(error, 'EXISTS')) return false;
     throw error;
   }
 }

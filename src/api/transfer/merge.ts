@@ -1,16 +1,16 @@
 /** Brings keys of an earlier state back into a cluster that has other keys. That state is in a backup or in the history. */
 import { counted } from '../../base/counted.ts';
-import type { Client } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Progress } from '../../common/reporter.ts';
-import { compare, writeKeys, writeQueues, type Comparison, type Existing } from './prefix-keys.ts';
+import type { KeySource } from './key-source.ts';
+import { quotedKey, type KeyStore } from './key-store.ts';
+import { compare, writeKeys, writeQueues, type Comparison, type Existing } from './merge-passes.ts';
 import { isQueueType } from './queue-check.ts';
-import type { KeySource } from './saved-keys.ts';
 
 /** Newer values that keep a merge from starting: of a queue with this prefix, or with a null `queue`, of any key. */
 export interface Conflict {
-  readonly key: Buffer;
-  readonly queue: Buffer | null;
+  readonly key: string;
+  readonly queue: string | null;
 }
 
 export interface MergeRules {
@@ -23,8 +23,7 @@ export interface MergeRules {
 }
 
 interface MergeCheck extends MergeRules {
-  readonly client: Client;
-  readonly signal: AbortSignal;
+  readonly store: KeyStore;
   readonly warn: (warning: string) => void;
 }
 
@@ -45,12 +44,10 @@ export interface MergePlan {
 
 const NAMED_QUEUES_MAX = 20;
 
-const quoted = (key: Buffer): string => JSON.stringify(String(key));
-
 /** Compares every selected key, and writes nothing. */
 export async function planMerge(merge: MergeCheck, keys: KeySource): Promise<MergePlan> {
-  const { client, signal, existing, allowMixing, advise, warn } = merge;
-  const found = await compare(client, keys, signal);
+  const { store, existing, allowMixing, advise, warn } = merge;
+  const found = await compare(store, keys);
   const { missing, same, changed, check } = found;
   const [key] = changed.examples;
   const refused = async (facts: string, conflict: Conflict): Promise<MergePlan> => ({
@@ -61,24 +58,24 @@ export async function planMerge(merge: MergeCheck, keys: KeySource): Promise<Mer
   const mixed = allowMixing ? null : check.mixed;
   if (mixed !== null)
     return refused(
-      `the prefix ${quoted(mixed.prefix)} looks like that of a job queue, and has newer keys, such as ${quoted(mixed.key)}; mixing them with the earlier keys would strand jobs`,
+      `the prefix ${quotedKey(mixed.prefix)} looks like that of a job queue, and has newer keys, such as ${quotedKey(mixed.key)}; mixing them with the earlier keys would strand jobs`,
       { key: mixed.key, queue: mixed.prefix },
     );
   if (key !== undefined && existing === undefined)
     return refused(
-      `of the earlier keys, ${missing.count} are missing, ${same.count} are unchanged and ${changed.count} now have a different value, such as ${quoted(key)}`,
+      `of the earlier keys, ${missing.count} are missing, ${same.count} are unchanged and ${changed.count} now have a different value, such as ${quotedKey(key)}`,
       { key: check.changedQueue ?? key, queue: null },
     );
   if (check.changedQueue !== null)
     warn(
-      `keeping the newer elements of ${counted(check.queues.changed, 'collection')}, such as ${quoted(check.changedQueue)}; if that is a queue, its earlier jobs come back only with --into-db`,
+      `keeping the newer elements of ${counted(check.queues.changed, 'collection')}, such as ${quotedKey(check.changedQueue)}; if that is a queue, its earlier jobs come back only with --into-db`,
     );
   return { found, conflict: null, total: missing.count };
 }
 
 /** Returns the number of keys written. Throws `EXISTS` for a conflict, also for one that another client causes meanwhile. */
 export async function runMerge(merge: Merge, { found, conflict, total }: MergePlan): Promise<number> {
-  const { client, signal, progress, existing = 'keep' } = merge;
+  const { store, progress, existing = 'keep' } = merge;
   if (conflict !== null) throw new KvraftError('EXISTS', conflict);
   if (total === 0) return 0;
   let restored = 0;
@@ -90,18 +87,18 @@ export async function runMerge(merge: Merge, { found, conflict, total }: MergePl
       throw error instanceof KvraftError ? new InterruptedMerge(error, restored, total) : error;
     }
   };
-  const stop = async (facts: string, key: Buffer, queue: Buffer): Promise<never> => {
+  const stop = async (facts: string, key: string, queue: string): Promise<never> => {
     const message = `another client wrote ${facts}; ${await merge.advise({ key, queue })}`;
     throw new KvraftError('EXISTS', message, { outcome: 'unknown' });
   };
-  const pass = { existing, signal, onWritten };
+  const pass = { existing, onWritten };
   if (!merge.isInPlace || existing === 'replace' || found.check.queues.missing === 0) {
-    await counting((keys) => writeKeys(client, keys, { ...pass, writes: () => true }));
+    await counting((keys) => writeKeys(store, keys, { ...pass, writes: () => true }));
     return restored;
   }
   // A running worker must not find the ID of a job before the job itself.
   const passOf = (isQueue: boolean) => (keys: KeySource) =>
-    writeKeys(client, keys, {
+    writeKeys(store, keys, {
       ...pass,
       writes: ({ collection }) => isQueueType(collection?.type) === isQueue,
     });
@@ -111,13 +108,13 @@ export async function runMerge(merge: Merge, { found, conflict, total }: MergePl
     return restored;
   }
   if (mixed !== null)
-    await stop(`${quoted(mixed.key)} meanwhile, so no queue has come back`, mixed.key, mixed.prefix);
-  const taken = await counting((keys) => writeQueues(client, keys, found.check, pass));
+    await stop(`${quotedKey(mixed.key)} meanwhile, so no queue has come back`, mixed.key, mixed.prefix);
+  const taken = await counting((keys) => writeQueues(store, keys, found.check, pass));
   const [first] = taken;
   if (first === undefined) return restored;
   const more = taken.length > NAMED_QUEUES_MAX ? ` and ${taken.length - NAMED_QUEUES_MAX} more` : '';
   return stop(
-    `${taken.slice(0, NAMED_QUEUES_MAX).map(quoted).join(', ')}${more} meanwhile, so no earlier job of ${taken.length === 1 ? 'that queue' : 'those queues'} has come back; all other queues have, so do not requeue them`,
+    `${taken.slice(0, NAMED_QUEUES_MAX).map(quotedKey).join(', ')}${more} meanwhile, so no earlier job of ${taken.length === 1 ? 'that queue' : 'those queues'} has come back; all other queues have, so do not requeue them`,
     first,
     first,
   );

@@ -2,12 +2,11 @@
  * Writes the lists, sorted sets and streams of each queue all at once or not at all, because a running worker that finds one of
  * them creates the others. They belong to one queue if their names are the same up to the last colon, such as `bull:mail:`.
  */
-import { redisKeyOf, type RedisKey, type Send } from '../../api/collections/commands.ts';
-import type { Source } from '../../api/collections/read.ts';
-import { CollectionWriter, KEEP_ALIVE_MS } from '../../api/collections/write.ts';
-import { textOf } from '../../base/byte-strings.ts';
-import { stageCollection } from '../../api/collections/copy.ts';
-import type { SavedKey } from './saved-keys.ts';
+import { redisKeyOf, type RedisKey, type Send } from '../collections/commands.ts';
+import type { Source } from '../collections/read.ts';
+import { CollectionWriter, KEEP_ALIVE_MS } from '../collections/write.ts';
+import { stageCollection } from '../collections/copy.ts';
+import type { SavedKey } from './key-source.ts';
 
 /** The limit for one request. A prefix with more collections is no single queue, and is written in parts. */
 const COLLECTIONS_MAX = 1_000;
@@ -21,9 +20,9 @@ interface Member extends Pick<SavedKey, 'key' | 'ttlMs'> {
 }
 
 /** Takes keys in their order, so a queue is complete at the first key without its prefix. */
-export class StagedQueues implements AsyncDisposable {
+export class StagedQueues {
   /** For each queue that was left out, the key that another client had created. */
-  readonly taken: Buffer[] = [];
+  readonly taken: string[] = [];
   readonly #write: Send;
   readonly #onWritten: (keys: number) => void;
   /** The queues that can get more keys, by their prefix. */
@@ -47,9 +46,9 @@ export class StagedQueues implements AsyncDisposable {
     };
     for (const member of await settled(keys.map((key) => this.#stage(key)))) {
       if (member === null) continue;
-      const text = textOf(member.key);
-      for (const prefix of this.#innermostFirst()) if (!text.startsWith(prefix)) close(prefix);
-      const prefix = text.slice(0, text.lastIndexOf(':') + 1);
+      const { key } = member;
+      for (const prefix of this.#innermostFirst()) if (!key.startsWith(prefix)) close(prefix);
+      const prefix = key.slice(0, key.lastIndexOf(':') + 1);
       const members = this.#open.get(prefix) ?? [];
       this.#open.set(prefix, members);
       if (members.push(member) === COLLECTIONS_MAX || prefix === '') close(prefix);
@@ -62,7 +61,8 @@ export class StagedQueues implements AsyncDisposable {
     for (const prefix of this.#innermostFirst()) await this.#commit(this.#open.get(prefix) as Member[]);
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
+  /** Discards what has not been renamed. Not all browsers have `await using`. */
+  async close(): Promise<void> {
     clearInterval(this.#timer);
     await Promise.all(Array.from(this.#unfinished, (writer) => writer.discard()));
   }
@@ -73,7 +73,7 @@ export class StagedQueues implements AsyncDisposable {
   }
 
   async #stage({ key, ttlMs, collection }: QueueKey): Promise<Member | null> {
-    const writer = new CollectionWriter(this.#write, redisKeyOf(textOf(key)) as RedisKey, collection.type);
+    const writer = new CollectionWriter(this.#write, redisKeyOf(key) as RedisKey, collection.type);
     this.#unfinished.add(writer);
     return (await stageCollection(collection, writer)) ? { key, ttlMs, writer } : null;
   }

@@ -1,18 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CollectionType } from '../../api/collections/commands.ts';
+import type { CollectionType } from '../collections/commands.ts';
 import { QueueCheck, type Finding } from './queue-check.ts';
 
 /** Each key is written as its name, its type and its finding. */
 function mixedIn(...keys: string[]): string | null {
   const check = new QueueCheck();
   for (const [name, type, finding] of keys.sort().map((key) => key.split(' ')))
-    check.add(
-      Buffer.from(`redis/${name}`),
-      type === 'string' ? undefined : (type as CollectionType),
-      finding as Finding,
-    );
-  return check.mixed && `${String(check.mixed.prefix)} ${String(check.mixed.key)}`;
+    check.add(`redis/${name}`, type === 'string' ? undefined : (type as CollectionType), finding as Finding);
+  return check.mixed && `${check.mixed.prefix} ${check.mixed.key}`;
 }
 
 test('jobs that would come back without their list, or a list without its jobs, are found in any layout', () => {
