@@ -30,7 +30,7 @@ import {
 import type { Op } from './ops.ts';
 import { decodeRequest, encodeRequest } from './redis/request.ts';
 import { decodeTransaction, encodeTransaction } from './transaction-codec.ts';
-import { releaseOfChange } from './wire/access-changes.ts';
+import { nameOfNewChange, releaseOfChange } from './wire/access-changes.ts';
 
 export type OpName = Op['op'];
 
@@ -340,8 +340,7 @@ export function tooNew(ops: readonly Op[], clusterRelease: number): KvraftError 
   for (const op of ops) {
     if (op.op !== 'access' || !op.change) continue;
     const release = releaseOfChange(op.change);
-    const name = 'ifLimits' in op.change ? 'a condition on a quota' : 'changing this replicated setting';
-    if (release > clusterRelease) return upgradeRequired(name, release, clusterRelease);
+    if (release > clusterRelease) return upgradeRequired(nameOfNewChange(op.change), release, clusterRelease);
   }
   return null;
 }

@@ -2,7 +2,7 @@
 import { defined } from '../../base/defined.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { OLDEST_RELEASE, versionFor } from '../../common/releases.ts';
+import { OLDEST_RELEASE, releaseOf, versionFor } from '../../common/releases.ts';
 import {
   capacityError,
   isAccessName,
@@ -118,7 +118,7 @@ const databasesInUse = (): KvraftError =>
 /** An older server does not apply a change that it cannot decode. */
 function notApplied(change: AccessChange): KvraftError {
   const release = change.action === 'set-settings' ? releaseOfChanges(change.settings) : OLDEST_RELEASE;
-  if (release > OLDEST_RELEASE) return serversTooOld('changing this replicated setting', release);
+  if (release > OLDEST_RELEASE) return serversTooOld(nameOfNewChange(change), release);
   return invalid(
     'this change would leave no administrator: first give a user the admin role, or another role that can manage all keys',
   );
@@ -151,3 +151,7 @@ export function releaseOfChange(change: AccessChange): number {
   if ('ifLimits' in change) return releaseOf('conditionalQuotas');
   return change.action === 'set-settings' ? releaseOfChanges(change.settings) : OLDEST_RELEASE;
 }
+
+/** For messages about a change that needs a later cluster version. */
+export const nameOfNewChange = (change: AccessChange): string =>
+  'ifLimits' in change ? 'a condition on a quota' : 'changing this replicated setting';

@@ -9,9 +9,10 @@ import { addClusterOptions } from '../program/options.ts';
 import { absenceExitCode } from '../../operations/admin/status-rows.ts';
 import { closingPorts, finishUpgrade, releaseLine, upgradeBlockers } from '../../operations/admin/upgrade.ts';
 import { adminClientOf } from '../connection/admin.ts';
+import { clientPortsOf } from '../connection/client-ports.ts';
+import { affectedUsers } from '../../operations/admin/affected-users.ts';
 import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
 import type { Reporter } from '../../common/reporter.ts';
-import type { AdminClient } from '../../operations/admin/admin-client.ts';
 import { protectedModeOfEnvironment } from '../../server/config/protected-mode.ts';
 
 interface UpgradeOptions extends ServerOptions, ChangeOptions {
@@ -47,18 +48,19 @@ export function registerUpgrade(program: Command): void {
 
 async function check(options: ServerOptions, reporter: Reporter): Promise<object> {
   try {
-    return await checkCluster(await adminClientOf(options), reporter);
+    return await checkCluster(options, reporter);
   } catch (error) {
     // Servers that are too old do not even report their members.
     const blocker = messageOf(error);
     if (!namesOutdatedServer(blocker)) throw error;
     reporter.info(`blocked: ${blocker}`);
     process.exitCode = exitCodes.failed;
-    return { servers: [], blockers: [blocker] };
+    return { servers: [], blockers: [blocker], warnings: [] };
   }
 }
 
-async function checkCluster(admin: AdminClient, reporter: Reporter): Promise<object> {
+async function checkCluster(options: ServerOptions, reporter: Reporter): Promise<object> {
+  const admin = await adminClientOf(options);
   const { rows, monitors } = await admin.status();
   const servers = rows.flatMap((row) => (row.up ? { id: row.id, program: row.program } : []));
   for (const { id, program } of servers) reporter.info(`server ${id} runs kvraft ${program}`);
@@ -69,6 +71,10 @@ async function checkCluster(admin: AdminClient, reporter: Reporter): Promise<obj
     // Version 0.6.0 rejects the setting in a file, so only the variable can state the operator's choice.
     protectedMode: protectedModeOfEnvironment(process.env),
   });
+  const warnings = await affectedUsers(rows, async () =>
+    (admin.clientPorts ?? (await clientPortsOf(options))).accessPages(),
+  );
+  for (const warning of warnings) reporter.info(`warning: ${warning}`);
   const blockers = [...upgradeBlockers(rows, monitors), ...closing];
   for (const blocker of blockers) reporter.info(`blocked: ${blocker}`);
   const isReached = servers.length > 0 || blockers.some(namesOutdatedServer);
@@ -76,5 +82,5 @@ async function checkCluster(admin: AdminClient, reporter: Reporter): Promise<obj
   else if (rows.every((row) => row.up && row.program === programVersion))
     reporter.info(`all servers run kvraft ${programVersion}`);
   else reporter.info(`ready: upgrade the servers to kvraft ${programVersion} one at a time`);
-  return { servers, blockers };
+  return { servers, blockers, warnings };
 }

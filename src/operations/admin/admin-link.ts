@@ -1,5 +1,6 @@
 import type { RpcServerAddress, RpcWelcome } from '../../api/rpc/rpc-handshake.ts';
 import { parseReply } from '../../api/rpc/rpc-replies.ts';
+import type { AccessPage } from '../../api/wire/access-page.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { isOutdated, OUTDATED_SERVER } from '../../common/outdated-servers.ts';
 import { nodeClock } from '../../base/node-clock.ts';
@@ -8,6 +9,7 @@ import { outgoingTls } from '../../common/tls/tls-mode.ts';
 import { addressText, type ServerAddress } from '../../client/address.ts';
 import { providerOf, type Credentials } from '../../client/credentials.ts';
 import { Link } from '../../client/link.ts';
+import type { LinkReply } from '../../client/pending-requests.ts';
 import { tcpDial } from '../../client/tcp-dial.ts';
 import { timings } from '../../client/timings.ts';
 import type { Impatience } from '../../replication/net/tcp-sockets.ts';
@@ -94,6 +96,22 @@ export class AdminLink {
     return await this.#send<ResponseOf<Name>>({ type: 'admin', name, json: JSON.stringify(request) });
   }
 
+  /** The users, roles and quotas that the user can see. The timeout includes connecting. */
+  async accessPages(timeoutMs: number): Promise<AccessPage[]> {
+    using _ = this.#closeAfter(timeoutMs, `${this.#name} did not respond in time`);
+    await this.#opened();
+    const pages: AccessPage[] = [];
+    for (let after: string | null = ''; after !== null; after = pages.at(-1)?.next ?? null) {
+      const request = { type: 'access', after } as const;
+      pages.push(
+        await new Promise((resolve, reject) =>
+          this.#link.send(request, parseReply.access, this.#settling(resolve, reject)),
+        ),
+      );
+    }
+    return pages;
+  }
+
   async #opened(): Promise<RpcWelcome> {
     const welcome = await this.#welcome;
     if (welcome instanceof KvraftError) throw welcome;
@@ -106,14 +124,19 @@ export class AdminLink {
     return { [Symbol.dispose]: () => timer?.cancel() };
   }
 
-  #send<Response>(request: Request): Promise<Response> {
-    return new Promise((resolve, reject) =>
-      this.#link.send(request, parseReply[request.type], (reply) => {
-        if (reply.kind === 'ok') resolve(JSON.parse(reply.value) as Response);
-        else if (reply.kind === 'error') reject(reply.error);
-        else reject(this.#error ?? new KvraftError('UNREACHABLE', `${this.#name} closed the connection`));
-      }),
+  async #send<Response>(request: Request): Promise<Response> {
+    const json = await new Promise<string>((resolve, reject) =>
+      this.#link.send(request, parseReply[request.type], this.#settling(resolve, reject)),
     );
+    return JSON.parse(json) as Response;
+  }
+
+  #settling<Value>(resolve: (value: Value) => void, reject: (error: KvraftError) => void) {
+    return (reply: LinkReply<Value>): void => {
+      if (reply.kind === 'ok') resolve(reply.value);
+      else if (reply.kind === 'error') reject(reply.error);
+      else reject(this.#error ?? new KvraftError('UNREACHABLE', `${this.#name} closed the connection`));
+    };
   }
 
   [Symbol.dispose](): void {

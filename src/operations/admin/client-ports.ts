@@ -1,3 +1,4 @@
+import type { AccessPage } from '../../api/wire/access-page.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import type { ServerAddress } from '../../client/address.ts';
@@ -18,6 +19,7 @@ const ELSEWHERE = [
   'NOT_LEADER',
 ];
 const DESCRIBE_MS_MAX = 2_000;
+const LIST_MS_MAX = 10_000;
 
 type Opened<Name extends RpcRequestName> = [ResponseOf<Name>, AdminLink];
 
@@ -52,6 +54,23 @@ export class ClientPorts {
       if (described.status.leaderId !== null) this.#setup.onMembers?.(described.clientAddresses);
       return described;
     });
+  }
+
+  /** Lists users, roles and quotas through the first server that can. */
+  async accessPages(): Promise<AccessPage[]> {
+    let failure: unknown;
+    for (const address of this.addresses) {
+      try {
+        return await tryLogin(this.#setup.credentials, async (login) => {
+          using link = new AdminLink(address, this.tls, login);
+          return await link.accessPages(LIST_MS_MAX);
+        });
+      } catch (error) {
+        if (!(error instanceof KvraftError && ELSEWHERE.includes(error.code))) throw error;
+        failure = error;
+      }
+    }
+    throw failure;
   }
 
   /**
