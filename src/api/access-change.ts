@@ -69,8 +69,9 @@ export type RoleChange = Extract<
 export const isRoleChange = (change: AccessChange | null): change is RoleChange =>
   change !== null && ['set-user', 'remove-user', 'set-role', 'remove-role'].includes(change.action);
 
-export function withoutConsent({ liftRestrictions: _, ...change }: UserChange): UserChange {
-  return change;
+export function withoutConsent(change: UserChange): UserChange {
+  const { liftRestrictions: _, ...rest } = change;
+  return rest;
 }
 
 type PlainChange =

@@ -38,7 +38,7 @@ test('ACL DRYRUN and scripts predict whether an administrative command runs', as
       [{ allow: [name] }, true],
       [{ allow: [name], deny: [name] }, false],
     ] as const) {
-      await access.setRole('limited', { read: ['redis/'], ...role });
+      await access.setRole('limited', { read: ['redis/'], ...role, liftRestrictions: true });
       const app = await openApp();
       const outcomes = [
         (await ada.call(['ACL', 'DRYRUN', 'app', ...args])) === '+OK',
@@ -69,7 +69,7 @@ test('an allowed command does what it does for an administrator, and no other co
     for (const [name, line, shown] of views)
       assert.equal(shown.test(await app.call(line.split(' '))), name === allowed, `${allowed}: ${line}`);
   }
-  await access.setRole('limited', { allow: ['CONFIG SET'] });
+  await access.setRole('limited', { allow: ['CONFIG SET'], liftRestrictions: true });
   await app.expect(['CONFIG SET maxmemory 2000000 timeout 900', '+OK'], ['GET kept', /^-NOPERM/]);
   await ada.expect(['CONFIG GET maxmemory*', /2000000 .* allkeys-lru/], ['CONFIG GET timeout', /900/]);
   assert.deepEqual((await access.list()).roles.at(-1)?.allow, ['config|set']);

@@ -97,7 +97,7 @@ test('a denial overrides the admin role, and ends when the role is replaced', as
   );
   await access.setUser('app', { roles: ['admin', 'careful'] });
   await app.expect(['FLUSHALL', refusal('flushall')]);
-  await access.setRole('careful', { deny: [] });
+  await access.setRole('careful', { deny: [], liftRestrictions: true });
   await app.expect(['FLUSHALL', '+OK'], ['CLIENT ID', /^:/]);
 });
 
