@@ -41,7 +41,7 @@ export async function affectedUsers(
   const servers = rows.filter((row) => row.up);
   if (Math.max(...servers.map(({ release = 1 }) => release)) !== CHANGED - 1) return [];
   const hasRedisPort = servers.some(
-    ({ listeners = [], legacy }) => legacy !== undefined || listeners.some(({ name }) => name === 'redis'),
+    ({ listeners, legacy }) => legacy !== undefined || listeners.some(({ name }) => name === 'redis'),
   );
   const unknown = (reason: string): string[] =>
     hasRedisPort
