@@ -46,7 +46,7 @@ export type KeyWrite =
 
 /** Writes accept keys and values of any size that some protocol can store. */
 export interface KeyStore {
-  readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
+  readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs' | 'setTimer'>;
   readonly createHash: () => Hash;
   /** Reads a key as it is now, or at a version. */
   get(key: string, at?: number): Promise<StoredKey | null>;

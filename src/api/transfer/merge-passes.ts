@@ -93,7 +93,7 @@ export async function writeQueues(
 ): Promise<string[]> {
   const isPlanned = (saved: SavedKey): saved is QueueKey =>
     isQueueType(saved.collection?.type) && !planned.existingQueues.has(saved.key);
-  const queues = new StagedQueues(store.redisWriter(), onWritten);
+  const queues = new StagedQueues(store, onWritten);
   try {
     for await (const saved of keys.batches()) await queues.add(saved.filter(isPlanned));
     await queues.finish();

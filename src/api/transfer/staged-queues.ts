@@ -2,11 +2,13 @@
  * Writes the lists, sorted sets and streams of each queue all at once or not at all, because a running worker that finds one of
  * them creates the others. They belong to one queue if their names are the same up to the last colon, such as `bull:mail:`.
  */
+import type { Timer } from '../../base/clock.ts';
 import { redisKeyOf, type RedisKey, type Send } from '../collections/commands.ts';
 import type { Source } from '../collections/read.ts';
 import { CollectionWriter, KEEP_ALIVE_MS } from '../collections/write.ts';
 import { stageCollection } from '../collections/copy.ts';
 import type { SavedKey } from './key-source.ts';
+import type { KeyStore } from './key-store.ts';
 
 /** The limit for one request. A prefix with more collections is no single queue, and is written in parts. */
 const COLLECTIONS_MAX = 1_000;
@@ -28,13 +30,17 @@ export class StagedQueues {
   /** The queues that can get more keys, by their prefix. */
   readonly #open = new Map<string, Member[]>();
   readonly #unfinished = new Set<CollectionWriter>();
-  readonly #timer = setInterval(() => {
-    for (const writer of this.#unfinished) void writer.keepAlive();
-  }, KEEP_ALIVE_MS);
+  #timer: Timer;
 
-  constructor(write: Send, onWritten: (keys: number) => void) {
-    this.#write = write;
+  constructor(store: KeyStore, onWritten: (keys: number) => void) {
+    this.#write = store.redisWriter();
     this.#onWritten = onWritten;
+    const keepAlive = (): Timer =>
+      store.clock.setTimer(KEEP_ALIVE_MS, () => {
+        for (const writer of this.#unfinished) void writer.keepAlive();
+        this.#timer = keepAlive();
+      });
+    this.#timer = keepAlive();
   }
 
   /** Copies the collections to temporary keys, and renames those of the queues that are complete. */
@@ -63,7 +69,7 @@ export class StagedQueues {
 
   /** Discards what has not been renamed. Not all browsers have `await using`. */
   async close(): Promise<void> {
-    clearInterval(this.#timer);
+    this.#timer.cancel();
     await Promise.all(Array.from(this.#unfinished, (writer) => writer.discard()));
   }
 

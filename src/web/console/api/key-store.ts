@@ -44,7 +44,14 @@ export function keyStoreOf(signal: AbortSignal): KeyStore {
   };
   const get: KeyStore['get'] = (key, at) => readKey(key, at, signal);
   return {
-    clock: { monotonicMs: () => performance.now(), wallMs: () => Date.now() },
+    clock: {
+      monotonicMs: () => performance.now(),
+      wallMs: () => Date.now(),
+      setTimer(delayMs, callback) {
+        const timer = setTimeout(callback, delayMs);
+        return { cancel: () => clearTimeout(timer) };
+      },
+    },
     createHash: () => new Sha256(),
     get,
     async getBatch(keys) {
