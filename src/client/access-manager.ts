@@ -1,4 +1,4 @@
-import { invalid } from '../common/errors.ts';
+import { hasCode, invalid } from '../common/errors.ts';
 import { hashPassword } from '../common/password-hash.ts';
 import { makeToken } from '../common/token.ts';
 import { parseReply, type AccessPage } from '../api/rpc/rpc-replies.ts';

@@ -23,7 +23,7 @@ const CHUNK_BYTES = 16 * 1024;
 /** If only the first items are wanted, the others are dropped once there are this many. */
 const SURPLUS_MIN = 1_024;
 
-const compareItems = (a: Item, b: Item): number =>
+export const compareItems = (a: Item, b: Item): number =>
   a.score === b.score ? (a.text < b.text ? -1 : Number(a.text > b.text)) : a.score < b.score ? -1 : 1;
 
 const textBytesOf = ({ text, value }: Item): number => text.length + value.length;
