@@ -59,6 +59,7 @@ export const invocations: readonly Invocation[] = [
   client('load', '-', { input: '{"key":"loaded/1","value":"v"}\n' }),
   client('backup', '{volume}/backup'),
   client('backup', '--continuous {volume}', { until: /stored the snapshot/ }),
+  client('backup', '--discontinue'),
   client('backup discontinue'),
   client('delete', 'k'),
   client('delete', '--prefix redis/'),
@@ -114,6 +115,9 @@ export const invocations: readonly Invocation[] = [
   peer('member remove', '1'),
   on('http')('probe', '0'),
 
+  local('backup', '--list {volume}'),
+  local('backup', '--deletions {volume}'),
+  local('backup', '--verify {volume}/backup'),
   local('backup list', '{volume}'),
   local('backup deletions', '{volume}'),
   local('backup verify', '{volume}/backup'),

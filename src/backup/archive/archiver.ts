@@ -346,7 +346,7 @@ export class Archiver {
       delayMs = this.#options.snapshotEveryMs;
     } finally {
       this.#collectGarbage();
-      // `backup discontinue` clears the notes, and the cluster version can have risen.
+      // `--discontinue` clears the notes, and the cluster version can have risen.
       current.sent.clear();
       current.maintained = {
         timeMs: writer.end.timeMs,

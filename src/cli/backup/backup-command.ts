@@ -28,14 +28,18 @@ import { readInventory } from '../../backup/inventory.ts';
 import { isFirstBackupPending, keepVerifying } from '../../backup/verification.ts';
 import { verifyApart } from './verifier.ts';
 import { reconnecting, type Reconnect } from '../../backup/servers.ts';
-import { isDirectory, openStorage, parseS3Url } from '../../backup/storage/location.ts';
+import { isDirectory, isUrl, openStorage, parseS3Url } from '../../backup/storage/location.ts';
 import { backUpCluster, type TakenBackup } from '../../backup/take.ts';
 import { directoryTarget, targetOf, type BackupTarget } from '../../backup/target.ts';
 import { stopsBefore } from '../../operations/change.ts';
 import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
 
-interface BackupOptions extends RecipientOptions, Pick<InspectOptions, 'identity' | 'json' | 'quiet'> {
+interface BackupOptions extends RecipientOptions, InspectOptions {
   readonly continuous?: true;
+  readonly discontinue?: true;
+  readonly deletions?: true;
+  readonly list?: true;
+  readonly verify?: true;
   readonly every?: number;
   readonly keep?: number;
   readonly keepDays?: number;
@@ -64,10 +68,23 @@ export function registerBackup(program: Command, session: ClientSession): void {
       'file, directory or s3://bucket/path, or - for standard output; write ./list for a file named like a command',
     )
     .addOption(
-      new Option('--continuous', 'keep running and store every write, for kvraft restore --to').conflicts(
+      new Option('--continuous', 'keep running and store every write, for kvraft restore --to').conflicts([
+        'list',
+        'verify',
+        'deletions',
         'stale',
-      ),
+      ]),
     )
+    // These options are the earlier forms of the subcommands.
+    .addOption(new Option('--deletions').conflicts(['list', 'verify', 'every']).hideHelp())
+    .addOption(sinceOption().hideHelp())
+    .addOption(new Option('--list').conflicts(['verify', 'every']).hideHelp())
+    .addOption(
+      new Option('--discontinue')
+        .conflicts(['continuous', 'list', 'verify', 'deletions', 'every'])
+        .hideHelp(),
+    )
+    .addOption(new Option('--verify').hideHelp())
     .addOption(
       durationOption(
         '--every <duration>',
@@ -84,7 +101,7 @@ export function registerBackup(program: Command, session: ClientSession): void {
       durationOption(
         '--verify-every <duration>',
         'keep running, verify the backups at this interval, and record the result in the cluster',
-      ).conflicts('stale'),
+      ).conflicts(['list', 'verify', 'deletions', 'discontinue', 'stale']),
     )
     .option('--keep <count>', `with --every: number of recent backups to keep (default: ${KEEP})`, parseCount)
     .option(
@@ -96,6 +113,7 @@ export function registerBackup(program: Command, session: ClientSession): void {
     .addOption(recipientsFileOption())
     .option('--unencrypted', 'write plaintext, although the earlier backups are encrypted')
     .addOption(identityOption())
+    .addOption(fromClusterOption().hideHelp())
     .addOption(staleOption())
     .option('-q, --quiet', 'print only errors and warnings')
     .addOption(jsonOption())
@@ -105,10 +123,16 @@ export function registerBackup(program: Command, session: ClientSession): void {
         '\n\nS3 is configured with the usual variables, such as AWS_ACCESS_KEY_ID,\nAWS_SECRET_ACCESS_KEY, AWS_PROFILE, AWS_REGION and AWS_ENDPOINT_URL.',
     )
     .action(async (file: string | undefined, options: BackupOptions, command: Command) => {
+      if (options.discontinue) return session.run(command, discontinue);
       if (file === undefined) throw invalid('specify the file, directory or s3://bucket/path');
       checkOptions(file, options);
+      if (options.verify) return verify(file, options);
+      if (options.list) return list(file, options);
+      if (options.deletions) return listDeletions(file, options);
       if (command.getOptionValueSource('identity') === 'cli' && options.verifyEvery === undefined)
-        throw invalid('--identity requires --verify-every; to encrypt, use --recipient');
+        throw invalid(
+          '--identity requires --verify, --verify-every or --deletions; to encrypt, use --recipient',
+        );
       const encryption = {
         encrypt: await loadRecipients(options),
         allowsPlaintext: options.unencrypted === true,
@@ -124,6 +148,9 @@ export function registerBackup(program: Command, session: ClientSession): void {
     });
   registerVerbs(backup, session);
 }
+
+const sinceOption = (): Option =>
+  pointOption('--since', 'where to start (default: an hour before the backup ends)');
 
 function registerVerbs(backup: Command, session: ClientSession): void {
   const verb = (name: string, description: string): Command =>
@@ -152,9 +179,7 @@ function registerVerbs(backup: Command, session: ClientSession): void {
     'deletions',
     'list the flushes and mass deletions in a continuous backup',
     listDeletions,
-    pointOption('--since', 'where to start (default: an hour before the backup ends)'),
-    identityOption(),
-    fromClusterOption(),
+    ...[sinceOption(), identityOption(), fromClusterOption()],
   );
   addChangeOptions(
     verb('discontinue', 'stop reporting the lag of a continuous or scheduled backup that has been retired'),
@@ -185,8 +210,9 @@ async function ownLocation(command: Command): Promise<string> {
 }
 
 function checkOptions(file: string, options: BackupOptions): void {
-  const { every, continuous, keep, keepDays, json } = options;
-  const isS3 = parseS3Url(file) !== null;
+  const { verify, every, continuous, keep, keepDays, json, since, deletions } = options;
+  // Only the options that read accept a directory of another machine.
+  const isS3 = (verify ?? deletions ?? options.list) ? isUrl(file) : parseS3Url(file) !== null;
   const refuseIf = (isFaulty: boolean | undefined, message: string): void => {
     if (isFaulty) throw invalid(message);
   };
@@ -196,8 +222,8 @@ function checkOptions(file: string, options: BackupOptions): void {
     '--keep and --keep-days require --every',
   );
   refuseIf(
-    every !== undefined && !(isS3 || isDirectory(file)),
-    `--every requires ${file} to be an existing directory or s3://bucket/path`,
+    every !== undefined && (verify ?? !(isS3 || isDirectory(file))),
+    `--every requires ${file} to be an existing directory or s3://bucket/path, and cannot be used with --verify`,
   );
   const { uploadEvery = UPLOAD_MS.min } = options;
   refuseIf(options.uploadEvery !== undefined && !continuous, '--upload-every requires --continuous');
@@ -209,7 +235,12 @@ function checkOptions(file: string, options: BackupOptions): void {
     options.verifyEvery !== undefined && !(isS3 || isDirectory(file)),
     `--verify-every requires ${file} to be an existing directory or s3://bucket/path`,
   );
-  refuseIf(json && file === '-', '--json and the backup cannot both go to standard output');
+  refuseIf(json && file === '-' && !verify, '--json and the backup cannot both go to standard output');
+  refuseIf(since !== undefined && !deletions, '--since requires --deletions');
+  refuseIf(
+    options.fromCluster !== undefined && !verify && !deletions,
+    '--from-cluster requires --verify or --deletions',
+  );
 }
 
 interface Run {

@@ -75,7 +75,7 @@ test(
     await redis.unlink('list');
     await redis.flushall();
     await stored();
-    const { deletions } = JSON.parse(await succeeds('backup', 'deletions', location, '--json')) as {
+    const { deletions } = JSON.parse(await succeeds('backup', '--deletions', location, '--json')) as {
       deletions: Record<string, unknown>[];
     };
     assert.deepEqual(
@@ -117,7 +117,7 @@ test('trims and mass expiry are listed, but not those that an application does a
   await each((id) => redis.pexpireat(`user:${id}`, Date.now() + 1_000));
   await until('the keys expire', async () => (await redis.keys('user:*')).length === 0);
   await stored();
-  const { deletions } = JSON.parse(await succeeds('backup', 'deletions', location, '--json')) as {
+  const { deletions } = JSON.parse(await succeeds('backup', '--deletions', location, '--json')) as {
     deletions: Record<string, unknown>[];
   };
   assert.deepEqual(
@@ -130,7 +130,7 @@ test('trims and mass expiry are listed, but not those that an application does a
       ['PEXPIREAT', 'redis/0/user:', 400, 0],
     ],
   );
-  assert.match(await succeeds('backup', 'deletions', location), /XTRIM +400 elements /);
+  assert.match(await succeeds('backup', '--deletions', location), /XTRIM +400 elements /);
   await ok('restore', location, '--to', String(deletions[4]!['versionBefore']), '--prefix', 'redis/0/user:');
   assert.equal(await redis.ttl('user:0'), -1);
 });
@@ -146,7 +146,7 @@ test('a quota that evicts many keys at once is listed, but not the turnover of a
   await ok('quota', 'set', 'user:', '--db', '0', '--keys', '10', '--evict');
   await until('the keys are evicted', async () => (await redis.keys('user:*')).length === 10);
   await stored();
-  const [, ...rows] = (await succeeds('backup', 'deletions', location)).trim().split('\n');
+  const [, ...rows] = (await succeeds('backup', '--deletions', location)).trim().split('\n');
   assert.match(rows.join('\n'), /^.* set-quota +390 keys +redis\/0\/user:$/);
   await ok('quota', 'remove', 'user:', '--db', '0');
   await ok(
@@ -220,7 +220,7 @@ test('a missing, truncated or altered object is named, with the last restorable 
   ]) {
     if (content === null) rmSync(file);
     else writeFileSync(file, content);
-    for (const { code, stderr } of [await restore(), await kvraft('backup', 'verify', location)]) {
+    for (const { code, stderr } of [await restore(), await kvraft('backup', '--verify', location)]) {
       assert.equal(code, 3, stderr);
       assert.ok(stderr.includes(file.slice(0, file.lastIndexOf('-t'))), stderr);
       assert.ok(stderr.includes(`last restorable time before that is ${timeText(ends[0]!.timeMs)}`), stderr);
@@ -235,11 +235,11 @@ test('a missing, truncated or altered object is named, with the last restorable 
   writeFileSync(file, bytes);
   const env = { TMPDIR: join(cluster.folder, 'temporary') };
   mkdirSync(env.TMPDIR);
-  assert.equal((await kvraftIn({ env }, 'backup', 'verify', location)).code, 0);
+  assert.equal((await kvraftIn({ env }, 'backup', '--verify', location)).code, 0);
   assert.deepEqual(readdirSync(env.TMPDIR), [], 'no decrypted data is left behind');
   const clientOnly = new Program(join(root, 'dist', 'kvraft-client', 'bin', 'kvraft.js'), [
     'backup',
-    'verify',
+    '--verify',
     location,
   ]);
   assert.match((await clientOnly.ended()).stderr, /needs the kvraft package/);
@@ -262,7 +262,7 @@ test(
     assert.equal((await cluster.status(0))?.lastBackupAt, null);
     backup.process.kill('SIGTERM');
     await backup.ended();
-    await ok('backup', 'discontinue');
+    await ok('backup', '--discontinue');
     assert.equal((await cluster.status(0))?.backupLagMs, null);
   },
 );
@@ -353,14 +353,14 @@ test(
     await restorable(disk.folder, 102);
     await until('the lag shrinks', async () => (await lag()) < 3);
     assert.match(backup.stderr, /has a gap from .* starting a new snapshot/);
-    const { periods } = JSON.parse(await succeeds('backup', 'list', disk.folder, '--json')) as {
+    const { periods } = JSON.parse(await succeeds('backup', '--list', disk.folder, '--json')) as {
       periods: { lastVersion: number }[];
     };
     assert.deepEqual(
       periods.map(({ lastVersion }) => lastVersion),
       [2, 102],
     );
-    assert.match(await succeeds('backup', 'verify', disk.folder), /version +102/);
+    assert.match(await succeeds('backup', '--verify', disk.folder), /version +102/);
   },
 );
 
@@ -414,7 +414,7 @@ test(
     await redisClient(t, ports[2]!).set('after', 'the restore');
     const { version, keys } = await cluster.converged();
     await restorable(location, version);
-    const verified = JSON.parse(await succeeds('backup', 'verify', location, '--identity', key, '--json'));
+    const verified = JSON.parse(await succeeds('backup', '--verify', location, '--identity', key, '--json'));
     assert.deepEqual([verified.version, verified.keys], [version, keys]);
   },
 );

@@ -63,7 +63,7 @@ for (const kind of ['continuous', 'single'])
     assert.equal(code, 2);
     assert.match(stderr, /several clusters.*--from-cluster/);
     assert.equal((await restored('--from-cluster', secondId.slice(0, 8))).orders, '500');
-    const { clusters } = JSON.parse(await succeeds('backup', 'list', location, '--json'));
+    const { clusters } = JSON.parse(await succeeds('backup', '--list', location, '--json'));
     assert.deepEqual(
       clusters.map((each: { ancestors: string[]; replacedBy: string | null }) => [
         each.ancestors.length,
@@ -93,11 +93,11 @@ test('the deletions of a clone are not listed as those of its original', async (
   await clone.redis.flushall();
   await production.ok('put', 'orders', '2');
   await Promise.all([first, second].map(stop));
-  const { code, stderr } = await production.run('backup', 'deletions', location);
+  const { code, stderr } = await production.run('backup', '--deletions', location);
   assert.deepEqual([code, /several clusters.*--from-cluster/.test(stderr)], [2, true], stderr);
   const commandsOf = async ({ cluster }: Pick<typeof production, 'cluster'>): Promise<string[]> => {
     const { clusterId } = await cluster.converged();
-    const output = await succeeds('backup', 'deletions', location, '--from-cluster', clusterId, '--json');
+    const output = await succeeds('backup', '--deletions', location, '--from-cluster', clusterId, '--json');
     return JSON.parse(output).deletions.map(({ command }: { command: string }) => command);
   };
   assert.deepEqual([await commandsOf(production), await commandsOf(clone)], [[], ['FLUSHALL']]);

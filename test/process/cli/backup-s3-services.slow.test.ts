@@ -68,7 +68,7 @@ const write = (storage: Storage, bytes = 1): Promise<void> =>
   storage.write('x', Readable.from([Buffer.alloc(bytes)]));
 
 const list = (env: Record<string, string>) =>
-  kvraftIn({ env: { AWS_MAX_ATTEMPTS: '1', ...env } }, 'backup', 'list', 's3://bucket/');
+  kvraftIn({ env: { AWS_MAX_ATTEMPTS: '1', ...env } }, 'backup', '--list', 's3://bucket/');
 
 test('a versioned bucket gets one warning, unless a lifecycle rule expires its versions', async (t) => {
   const denied = refusal(403, 'AccessDenied');
@@ -300,7 +300,7 @@ test('HTTPS goes through the tunnel of HTTPS_PROXY, unless NO_PROXY lists the ho
 
   Object.assign(process.env, { AWS_CA_BUNDLE, HTTPS_PROXY });
   const clientOnly = join(root, 'dist', 'kvraft-client', 'bin', 'kvraft.js');
-  assert.equal((await new Program(clientOnly, ['backup', 'list', 's3://bucket/']).ended()).stderr, listed);
+  assert.equal((await new Program(clientOnly, ['backup', '--list', 's3://bucket/']).ended()).stderr, listed);
   assert.equal(tunnels.filter((each) => each === host).length, 3);
 });
 

@@ -135,8 +135,8 @@ describe('backups in S3', { skip: whyWithout('weed', 'age', 'age-keygen') }, () 
     const denied = await kvraft(...backup);
     assert.equal(denied.code, 2, denied.stderr);
     await succeeds(...backup);
-    assert.match(await succeeds('backup', 'verify', url, '--identity', key), /keys +20/);
-    const locked = await kvraft('backup', 'verify', url);
+    assert.match(await succeeds('backup', '--verify', url, '--identity', key), /keys +20/);
+    const locked = await kvraft('backup', '--verify', url);
     assert.equal(locked.code, 2);
     assert.match(locked.stderr, /^kvraft: s3:.* is encrypted.*\n$/);
 
@@ -153,15 +153,15 @@ describe('backups in S3', { skip: whyWithout('weed', 'age', 'age-keygen') }, () 
       input: await buffer(storage.read('monday.kvb.age')),
     });
     execFileSync(programFile('age'), ['-r', recipient, '-o', `${plain}.age`, plain]);
-    const described = await succeeds('backup', 'verify', `${plain}.age`, '--identity', key, '--json');
+    const described = await succeeds('backup', '--verify', `${plain}.age`, '--identity', key, '--json');
     assert.equal(JSON.parse(described).fileBytes, readFileSync(`${plain}.age`).length);
-    assert.match((await kvraft('backup', 'verify', 's3://backups/one')).stderr, /end it with a slash/);
+    assert.match((await kvraft('backup', '--verify', 's3://backups/one')).stderr, /end it with a slash/);
     await storage.write('altered', streamOf(readFileSync(`${plain}.age`).fill(0, 100_000, 100_100)));
-    const altered = await kvraft('backup', 'verify', 's3://backups/one/altered', '--identity', key);
+    const altered = await kvraft('backup', '--verify', 's3://backups/one/altered', '--identity', key);
     assert.equal(altered.code, 3, altered.stderr);
 
     const clientOnly = join(root, 'dist', 'kvraft-client', 'bin', 'kvraft.js');
-    const verified = await new Program(clientOnly, ['backup', 'verify', url, '--identity', key]).ended();
+    const verified = await new Program(clientOnly, ['backup', '--verify', url, '--identity', key]).ended();
     assert.deepEqual([verified.code, verified.stderr], [0, '']);
   });
 
@@ -174,11 +174,11 @@ describe('backups in S3', { skip: whyWithout('weed', 'age', 'age-keygen') }, () 
     await until('four backups are taken', async () => backups.stderr.split('backed up').length > 4);
     backups.process.kill('SIGTERM');
     assert.match((await backups.ended()).stderr, /backup failed.*cannot write.*old backups remain/s);
-    const listed = JSON.parse(await succeeds('backup', 'list', url, '--json')).backups as {
+    const listed = JSON.parse(await succeeds('backup', '--list', url, '--json')).backups as {
       location: string;
     }[];
     assert.ok(listed.length <= 2);
-    assert.ok((await succeeds('backup', 'verify', `${url}/`)).startsWith(listed.at(-1)!.location));
+    assert.ok((await succeeds('backup', '--verify', `${url}/`)).startsWith(listed.at(-1)!.location));
   });
 
   test('a schedule warns once about a versioned bucket, and leaves the old versions', async () => {
@@ -220,7 +220,7 @@ describe('backups in S3', { skip: whyWithout('weed', 'age', 'age-keygen') }, () 
       AWS_PROFILE: 'ops',
       AWS_SHARED_CREDENTIALS_FILE: file,
     };
-    const { code, stderr } = await kvraftIn({ env }, 'backup', 'list', 's3://backups');
+    const { code, stderr } = await kvraftIn({ env }, 'backup', '--list', 's3://backups');
     assert.deepEqual([code, stderr], [0, 'no backups in s3://backups\n']);
   });
 
@@ -233,7 +233,7 @@ describe('backups in S3', { skip: whyWithout('weed', 'age', 'age-keygen') }, () 
       ['s3://backups/x', { AWS_ACCESS_KEY_ID: '' }, 1, /set AWS_ACCESS_KEY_ID/],
       ['s3://backups/down', { AWS_MAX_ATTEMPTS: '1' }, 4, /socket hang up|ECONNRESET/],
     ] as const) {
-      const { code, stderr } = await kvraftIn({ env }, 'backup', 'verify', url);
+      const { code, stderr } = await kvraftIn({ env }, 'backup', '--verify', url);
       assert.equal(code, exitCode, stderr);
       assert.ok(stderr.startsWith(`kvraft: cannot read ${url}: `), stderr);
       assert.match(stderr, cause);

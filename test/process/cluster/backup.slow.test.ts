@@ -74,7 +74,7 @@ after(() => rmSync(folder, { recursive: true, force: true }));
 test('a backup is readable only by its owner, and can be verified without a cluster', async () => {
   assert.equal(statSync(backup).mode & 0o777, 0o600);
   assert.equal(existsSync(`${backup}.partial`), false);
-  const { code, stdout } = await kvraft('backup', 'verify', backup, '--json');
+  const { code, stdout } = await kvraft('backup', '--verify', backup, '--json');
   assert.equal(code, 0);
   const found = JSON.parse(stdout) as Record<string, unknown>;
   assert.deepEqual(
@@ -84,7 +84,7 @@ test('a backup is readable only by its owner, and can be verified without a clus
 
   const cut = join(folder, 'cut.kvb');
   writeFileSync(cut, readFileSync(backup).subarray(0, 100_000));
-  const damaged = await kvraft('backup', 'verify', cut);
+  const damaged = await kvraft('backup', '--verify', cut);
   assert.equal(damaged.code, 3);
   assert.match(damaged.stderr, /cut\.kvb is truncated: it ends at byte 100000/);
 });

@@ -163,7 +163,7 @@ describe('docs/kubernetes.md', { skip, concurrency: 3 }, () => {
     await shell(enable);
     for (const pod of namespace.servers) await kubelet.refresh(pod);
     const version = await kubelet.until('the key is restorable', async () => {
-      const list = 'kubectl exec deployment/kvraft-backup -- kvraft backup list --json /backups';
+      const list = 'kubectl exec deployment/kvraft-backup -- kvraft backup --list --json /backups';
       return /"lastVersion": ?(\d+)/.exec(await shell(list).catch(() => ''))?.[1];
     });
     await as('admin', 'kvraft delete config/greeting');

@@ -105,7 +105,7 @@ test("a script that enables a bundle's own unit gets the same installation", { s
   await site.enable('server-0', machine.address);
   await site.enable('clients/backup', machine.address, 'kvraft-backup');
   await site.eventually('kvraft put greeting hello');
-  await site.eventually('ssh 10.0.0.10 kvraft backup list /var/lib/kvraft-backups', /\d{4}-\d\d-\d\d/);
+  await site.eventually('ssh 10.0.0.10 kvraft backup --list /var/lib/kvraft-backups', /\d{4}-\d\d-\d\d/);
   await site.eventually('kvraft status', /ssh:\/\/10\.0\.0\.10\/var\/lib\/kvraft-backups\//);
   const [version] = /\d+/.exec(await site.run('kvraft put greeting hello')) ?? [];
   await site.eventually(

@@ -169,7 +169,7 @@ test('commands in the container run as the server does', { skip }, async () => {
   await using docker = new Docker(store);
   const service = redisServices['bare flags with a password, as in Langfuse'];
   const server = await up(docker, service);
-  await sh(server, 'kvraft status; kvraft backup /data/copy.kvb; kvraft backup verify /data/copy.kvb');
+  await sh(server, 'kvraft status; kvraft backup /data/copy.kvb; kvraft backup --verify /data/copy.kvb');
   await sh(server, 'kvraft redis-server --write-back');
   assert.equal(await sh(server, 'find /data ! -user 999'), '');
   assert.equal(

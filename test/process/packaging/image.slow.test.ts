@@ -380,7 +380,7 @@ test('systemd runs a cluster from plain init, and the backup unit in deploy', { 
 
   await sh(first, block('enable --now kvraft-backup'));
   assert.equal(await sh(first, 'systemd-analyze verify kvraft.service kvraft-backup.service 2>&1'), '');
-  await eventually(first, 'kvraft backup verify /var/lib/kvraft-backups/*.kvb');
+  await eventually(first, 'kvraft backup --verify /var/lib/kvraft-backups/*.kvb');
   await assertStops(first, 'kvraft-backup');
   const [continuous] = blocks('ini', 'docs/deploying.md')[0]?.split('\n') ?? [];
   await sh(first, `echo '${continuous}' > /etc/kvraft/backup-environment; systemctl start kvraft-backup`);
