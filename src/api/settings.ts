@@ -27,8 +27,6 @@ export interface SettingDefinition {
 }
 
 export interface FileSettingDefinition extends SettingDefinition {
-  /** The first release that accepts the setting in a configuration file. */
-  readonly fileRelease: number;
   /** The minimum in a file, if it is lower than `min`. */
   readonly fileMin?: number;
   /** Set if the default can differ from `default`. With `memory`, the configuration scales it. */
@@ -227,7 +225,6 @@ export const FILE_SETTINGS = {
     description: 'the age of the key history',
     note: 'See [Retention](history.md#retention).',
     isLimit: false,
-    fileRelease: 2,
   },
   historyBytesMax: {
     unit: 'bytes',
@@ -236,7 +233,6 @@ export const FILE_SETTINGS = {
     max: 1_048_576 * MIB,
     description: 'the disk space of the key history; a small disk lowers the default',
     isLimit: false,
-    fileRelease: 2,
     defaultDependsOn: 'disk',
   },
   logBytesMax: {
@@ -247,7 +243,6 @@ export const FILE_SETTINGS = {
     description: 'the log kept for a follower that is down; a small disk or memory lowers the default',
     note: 'A follower that is catching up gets more.',
     isLimit: false,
-    fileRelease: 1,
     defaultDependsOn: 'memory',
   },
   keyBytesMax: {
@@ -257,7 +252,6 @@ export const FILE_SETTINGS = {
     max: limits.keyBytesConfigurableMax,
     description: 'a key in a request, except through Redis and etcd',
     note: 'See [Libraries](libraries.md) before you change it.',
-    fileRelease: 1,
   },
   valueBytesMax: {
     unit: 'bytes',
@@ -265,7 +259,6 @@ export const FILE_SETTINGS = {
     min: 1,
     max: limits.valueBytesCeiling,
     description: 'a value in a request; for Redis, the default is 16 MiB',
-    fileRelease: 1,
     defaultDependsOn: 'protocol',
   },
   requestTimeoutMs: {
@@ -277,7 +270,6 @@ export const FILE_SETTINGS = {
     description: 'the time that a request waits for a majority',
     note: 'It is longer on [slow disks](operations.md#slow-servers).',
     isLimit: false,
-    fileRelease: 1,
     fileMin: 1,
   },
   etcdCompacts: {
@@ -287,7 +279,6 @@ export const FILE_SETTINGS = {
     max: 1,
     description: 'if 1, etcd clients can compact the key history',
     isLimit: false,
-    fileRelease: 2,
   },
 } as const satisfies Readonly<Record<string, FileSettingDefinition>>;
 

@@ -486,11 +486,7 @@ export class Restore {
     if (key === RESERVED_KEY) return decodeReserved(record) !== null;
     if (key === SWITCHED_KEY) return decodeSwitched(record) !== null;
     if (key.startsWith(namespaces.page))
-      return (
-        key.length === PAGE_KEY_BYTES &&
-        isId(collectionOfPage(key)) &&
-        isWholePage(record)
-      );
+      return key.length === PAGE_KEY_BYTES && isId(collectionOfPage(key)) && isWholePage(record);
     if (!key.startsWith(namespaces.record)) return isSavedAccess(key, record);
     if (isPagedString(record) || (hasExpiringFields(record) && !hasSoundFieldTimes(record))) return false;
     if (collectionType(record) !== undefined && !isId(collectionId(record))) return false;

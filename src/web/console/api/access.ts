@@ -2,9 +2,10 @@ import { computed, signal } from '@preact/signals';
 import { editAccess, type AccessEdit } from '../../../api/access-edits.ts';
 import type { Access, AccessChange, Role, User } from '../../../api/http/access.ts';
 import { invalid, KvraftError } from '../../../common/errors.ts';
+import { supports } from '../../../common/releases.ts';
 import { whileVisible } from '../shell/visible.ts';
 import { account, readAccount } from './account.ts';
-import { isLeaderless } from './cluster.ts';
+import { isLeaderless, ownState } from './cluster.ts';
 import { ApiError, callJson, isReached } from './request.ts';
 
 type Page = Access & { readonly next: string | null };

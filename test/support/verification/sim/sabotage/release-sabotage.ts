@@ -1,5 +1,4 @@
 import { needFor, RELEASE } from '#dist/common/releases.js';
-import { Migration } from '#dist/state/keys/record-migration.js';
 import { ClusterRelease } from '#dist/replication/replica/members/cluster-release.js';
 import { patch } from './patch.ts';
 import type { Sabotage } from './sabotage.ts';
@@ -19,21 +18,5 @@ export const releaseSabotages: readonly Sabotage[] = [
           return admit.call(this, { ...peer, ...needFor(RELEASE) });
         };
       }),
-  },
-  {
-    name: 'migrate records at a different pace on each server',
-    seedsMax: 3,
-    world: { ...mixedWorld, clients: 8 },
-    apply: () => {
-      const paces = new WeakMap<Migration, number>();
-      let servers = 0;
-      return patch(Migration.prototype, 'run', (run) => {
-        return function (this: Migration, stampMs, options) {
-          const pace = paces.get(this) ?? 1 + (servers++ % 3);
-          paces.set(this, pace);
-          run.call(this, stampMs, { ...options, purgedRecordsMax: pace });
-        };
-      });
-    },
   },
 ];
