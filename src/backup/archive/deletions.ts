@@ -6,7 +6,7 @@ import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { prefixEnd, touchedBy } from '../../api/transaction.ts';
 import { userOf } from '../../state/fatal/logged-request.ts';
 import { ANY_KEY, NO_KEY } from '../../state/format/change-event.ts';
-import type { ReplayedState } from '../../state/frozen/program.ts';
+import type { ReplayedState } from '../../state/machine/machine.ts';
 import { rowOf } from '../../state/redis/table.ts';
 import type { Point } from './selection.ts';
 import { unusualTrims, type Trim } from './trims.ts';

@@ -99,7 +99,8 @@ test('entries that are committed together are applied in separate turns if each 
   run();
   assert.equal(store.position.index, 3);
   assert.equal(new Set(turns).size, 3);
-  assert.deepEqual([...new Set(sentWhileBlocked.map(({ type }) => type))], ['HeartbeatResponse']);
+  const sent = new Set(sentWhileBlocked.map(({ type }) => type));
+  assert.deepEqual([...sent], ['Stalled', 'HeartbeatResponse']);
 });
 
 /** Appends one empty entry from the leader 1, which has committed the one before. */

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { DEFAULT_USER, isBase64, isTokenId, type Grants } from '../../api/access-change.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
 import { ADMIN, type AccessView } from '../../state/access/access.ts';
+import { migrating } from '../../state/frozen/refusal.ts';
 import type { ClusterConfig } from '../config/config.ts';
 import type { ConfigInput } from '../config/input.ts';
 import type { TlsConfig } from '../config/security.ts';
@@ -272,6 +273,8 @@ const atPeerPort: PeerRow<AdoptionHost, AdoptRequest, AdoptResponse> = {
     clusterId === undefined ? null : { action: 'adopt', target: clusterId, allowed: 'survey' in response },
   async handle(host, request) {
     try {
+      // The users are unknown until then.
+      if (host.service.store.isFrozen) throw migrating();
       const own = host.addressOf(host.serverId);
       if (host.service.gate.access.isOn && own?.secret?.isRequired !== true && own?.tls?.mode !== 'require')
         throw invalid(

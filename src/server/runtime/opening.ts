@@ -75,6 +75,7 @@ export class Opening {
 
   get isUnused(): boolean {
     const { machine, replica } = this.#parts;
+    if (machine.isFrozen) return false;
     return !this.isInUse && machine.version === 0 && replica.node.appliedIndex === replica.node.lastIndex;
   }
 

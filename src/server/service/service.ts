@@ -330,6 +330,7 @@ export class Service {
       | 'oldestVersionIn'
       | 'revisions'
       | 'keyCount'
+      | 'isFrozen'
       | 'release'
       | 'settings'
       | 'reservedDatabases'

@@ -78,7 +78,8 @@ export class RequestGuard implements OperationGate {
     this.#enter(part);
     const logged = this.#logged;
     if (logged !== null && skipper?.skips(logged, part) === true) return SKIPPED;
-    if (logged !== null && this.#isSuspect) onSuspect?.(nameRequest(logged, part, this.#machine.access));
+    if (logged !== null && this.#isSuspect)
+      onSuspect?.(nameRequest(logged, part, this.#machine.replayed.access));
     return admit?.(op, batch) === false ? failed('deferred') : null;
   }
 
@@ -111,7 +112,8 @@ export class RequestGuard implements OperationGate {
     this.#enter('all');
     const isBatch = logged.command?.command === 'batch';
     const isDropped = !isBatch && skipper?.skips(logged, isUnreadable ? 'raw' : 'all') === true;
-    if (!isBatch && !isDropped && this.#isSuspect) onSuspect?.(nameRequest(logged, 'all', machine.access));
+    if (!isBatch && !isDropped && this.#isSuspect)
+      onSuspect?.(nameRequest(logged, 'all', machine.replayed.access));
     const reply = machine.apply(isDropped ? NOTHING : bytes, stampMs, beginsEntry, this.#index);
     if (this.#isSuspect) record?.acquit(known.map(([position]) => position));
     skipper?.applied(logged, reply, this.#opNumber > 0);
@@ -125,7 +127,8 @@ export class RequestGuard implements OperationGate {
   }
 
   #name(bytes: Uint8Array, part: CommandPart): LoggedRequest {
-    const { access, release } = this.#machine;
+    const { release } = this.#machine;
+    const { access } = this.#machine.replayed;
     const at = this.#at;
     try {
       return nameRequest(

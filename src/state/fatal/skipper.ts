@@ -19,7 +19,7 @@ export class Skipper {
   readonly positions: ReadonlySet<RequestPosition>;
   /** The first entry with a skipped request, or Infinity. */
   readonly firstIndex: number;
-  readonly #machine: Pick<KvStateMachine, 'access' | 'version'>;
+  readonly #machine: Pick<KvStateMachine, 'replayed' | 'version'>;
   readonly #skipsCopies: boolean;
   readonly #skipped = new Map<RequestPosition, LoggedRequest>();
   readonly #originals: (readonly unknown[])[] = [];
@@ -34,7 +34,7 @@ export class Skipper {
 
   /** With `skipsCopies`, it also leaves out identical later requests, which a client sends when it gets no reply. */
   constructor(
-    machine: Pick<KvStateMachine, 'access' | 'version'>,
+    machine: Pick<KvStateMachine, 'replayed' | 'version'>,
     positions: Iterable<RequestPosition>,
     skipsCopies: boolean,
   ) {
@@ -69,7 +69,7 @@ export class Skipper {
     this.#dependencies ??= new Dependencies(this.#machine.version);
     for (const op of ops) this.#dependencies.add(op);
     this.#lastSkipIndex = entryIndexOf(at);
-    this.#skipped.set(position, nameRequest(logged, part, this.#machine.access));
+    this.#skipped.set(position, nameRequest(logged, part, this.#machine.replayed.access));
     return true;
   }
 
@@ -100,7 +100,7 @@ export class Skipper {
       if (!isWhollyAffected && !dependencies.affects(op)) continue;
       dependencies.add(op);
       if (this.#affectedCount++ < LISTED_MAX)
-        this.#affected.push(nameRequest(logged, part, this.#machine.access));
+        this.#affected.push(nameRequest(logged, part, this.#machine.replayed.access));
     }
   }
 }

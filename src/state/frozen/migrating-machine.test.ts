@@ -42,6 +42,20 @@ test('a cluster that the previous release has founded has the same state as ther
   assert.equal(machine.nextDeadlineMs(), released.nextDeadlineMs());
 });
 
+test('an unused store that has saved its empty state begins at the newest release like a blank one', () => {
+  const unused = new MemoryStorage();
+  const released = new Released(unused);
+  released.load();
+  released.save();
+  const [saved, blank] = [open(unused), open()].map(({ machine, storage }) => {
+    machine.upgrade(RELEASE, 5);
+    new Client(machine, 5).do(6, set('a', '1'));
+    machine.save();
+    return [machine.stateHash(), [...storage.range({ start: '', end: '\xff' })]];
+  });
+  assert.deepEqual(saved, blank);
+});
+
 for (let release = 1; release < OLDEST_RELEASE; release++) {
   test(`a log of release ${release} is applied by the frozen machine until it is upgraded and loaded again`, () => {
     const first = open();

@@ -4,9 +4,9 @@ import { KvraftError } from '../../common/errors.ts';
 import { OLDEST_RELEASE, versionFor } from '../../common/releases.ts';
 import type { Outage } from '../../common/state-machine.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
-import { KvStateMachine } from '../machine/machine.ts';
-import { hasHeader } from '../saved/state-header.ts';
-import { loadFrozenProgram, needsFrozenProgram, type FrozenMachine, type ReplayedState } from './program.ts';
+import { KvStateMachine, type ReplayedState } from '../machine/machine.ts';
+import { deleteHeader, hasHeader } from '../saved/state-header.ts';
+import { loadFrozenProgram, needsFrozenProgram, type FrozenMachine } from './program.ts';
 
 /** The hash of an empty state before its first release record, as servers of the previous release report it. */
 const BLANK_HASH = 'b787c7541014ee82';
@@ -59,6 +59,11 @@ export class MigratingMachine extends KvStateMachine {
   }
 
   override upgrade(release: number, stampMs: number): void {
+    // An unused store has saved an empty state, and can still begin at any release, like its blank peers.
+    if (release > OLDEST_RELEASE && this.#frozen?.stateHash() === BLANK_HASH) {
+      deleteHeader(this.#storage);
+      this.load();
+    }
     const wasBlank = this.#isBlank;
     const frozen = wasBlank && release <= OLDEST_RELEASE ? this.#freeze() : this.#frozen;
     this.#isBlank = false;
@@ -88,8 +93,7 @@ export class MigratingMachine extends KvStateMachine {
     return this.#frozen?.release === OLDEST_RELEASE;
   }
 
-  /** The machine that is in charge. */
-  get replayed(): ReplayedState {
+  override get replayed(): ReplayedState {
     return this.#frozen ?? this;
   }
 

@@ -7,7 +7,7 @@ import { brotliDecompressSync } from 'node:zlib';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { OLDEST_RELEASE } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
-import type { KvStateMachine } from '../machine/machine.ts';
+import type { KvStateMachine, ReplayedState } from '../machine/machine.ts';
 import { checkState, type StateCheck } from '../saved/check-state.ts';
 import { loadHeader } from '../saved/state-header.ts';
 
@@ -16,12 +16,6 @@ export const FROZEN_FILE = 'state-machine-0.6.0.cjs.br';
 export const FROZEN_SHA256 = '07b5ca1783e5296b70fb39d298f04befda1ec2676c7647ddd17432319c384e98';
 /** The name under which the frozen code imports this build's `KvraftError`. */
 export const HOST_MODULE = 'kvraft:host';
-
-/** What can be asked about the keys while the frozen machine applies a log. */
-export type ReplayedState = Pick<
-  KvStateMachine,
-  'version' | 'stampMs' | 'epochMs' | 'get' | 'endsAtMs' | 'access' | 'quotas'
-> & { readonly redis: Pick<KvStateMachine['redis'], 'peek'> };
 
 /** The frozen code cannot follow a change to one of these members: such a change needs an adapter here. */
 export type FrozenMachine = ReplayedState &

@@ -50,6 +50,12 @@ import type { SessionVerdict } from '../sessions/sessions.ts';
 import { type UsageQuery, UsageScan } from '../usage/usage-scan.ts';
 import { withOutcomes } from '../../api/transaction-codec.ts';
 
+/** What can be asked about the keys while the frozen machine applies a log. */
+export type ReplayedState = Pick<
+  KvStateMachine,
+  'version' | 'stampMs' | 'epochMs' | 'get' | 'endsAtMs' | 'access' | 'quotas'
+> & { readonly redis: Pick<KvStateMachine['redis'], 'peek'> };
+
 /**
  * The replicated key-value state machine. Its only inputs are commands and the timestamps of their entries,
  * which never decrease. Records live in the storage. Sessions and counters are kept in memory
@@ -167,6 +173,11 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** True while another machine is in charge of the state, and this one must not be read. See `MigratingMachine`. */
   get isFrozen(): boolean {
     return false;
+  }
+
+  /** The machine that is in charge. */
+  get replayed(): ReplayedState {
+    return this;
   }
 
   /** The disk space of the history and the value files. */

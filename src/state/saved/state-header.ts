@@ -109,6 +109,8 @@ export function saveHeader(storage: StateStorage, header: StateHeader): void {
   storage.put(HEADER_KEY, Buffer.concat([fields, Buffer.from(purgeCursor + migration.cursor, 'latin1')]));
 }
 
+export const deleteHeader = (storage: StateStorage): void => storage.delete(HEADER_KEY);
+
 export const hasHeader = (storage: Pick<StateStorage, 'get'>): boolean =>
   storage.get(HEADER_KEY) !== undefined;
 

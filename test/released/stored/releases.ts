@@ -33,10 +33,22 @@ export const recordedReleases = readdirSync(RELEASED)
   .filter((name) => existsSync(join(RELEASED, name, 'stored')))
   .sort((a, b) => Number(a) - Number(b));
 
-/** True for an archive that repeats another one on the primary/backup engine. */
-export const isRepetition = (name: string): boolean => name.endsWith('-primary-backup');
+/** The archives with all kinds of data. The rules of earlier releases are frozen, so the gate leaves their other archives to the long tier. */
+const COMPREHENSIVE = [
+  'cluster-of-three',
+  'features-raft',
+  'collections-raft',
+  'backups',
+  'backup',
+  'redis-volume',
+  'large-reply',
+];
 
-export function testStoredData(release: string, includes = (name: string) => !isRepetition(name)): void {
+/** An archive `*-primary-backup` repeats another one on that engine. */
+export const isInGate = (release: string, name: string): boolean =>
+  release === recordedReleases.at(-1) ? !name.endsWith('-primary-backup') : COMPREHENSIVE.includes(name);
+
+export function testStoredData(release: string, includes = (name: string) => isInGate(release, name)): void {
   const folder = join(RELEASED, release, 'stored');
   for (const json of readdirSync(folder).filter((name) => name.endsWith('.json'))) {
     const name = basename(json, '.json');

@@ -77,10 +77,7 @@ export class ClusterRelease {
   /** What the migration of an older cluster's data is waiting for, or empty. */
   get migration(): string {
     if (this.needs.release >= OLDEST_RELEASE || this.#parts.store.position.index === 0) return '';
-    return (
-      `for cluster version ${OLDEST_RELEASE}: start a majority of the servers, and if kvraft ` +
-      `${versionFor(OLDEST_RELEASE)} leads, run kvraft upgrade --finish`
-    );
+    return `for cluster version ${OLDEST_RELEASE}: start a majority of the servers, and restart an older leader with this version of kvraft`;
   }
 
   /**

@@ -13,6 +13,7 @@
 import { assert } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
+import { OLDEST_RELEASE } from '../../../common/releases.ts';
 import type { StateMachine } from '../../../common/state-machine.ts';
 import type { InitialLog } from '../../raft/config.ts';
 import { NO_MEMBER, type Entry } from '../../raft/types.ts';
@@ -83,6 +84,11 @@ export async function prepareState(
   try {
     for (const entry of unappliedEntries(member)) {
       if (entry.index <= store.position.index || entry.index >= index) continue;
+      if (machine.needsReload === true && (releaseNeededBy([entry])?.release ?? 0) > OLDEST_RELEASE) {
+        const message =
+          'a request from before the last two upgrades cannot be skipped: recover another server, or restore a backup';
+        throw new KvraftError('UNSUPPORTED_VERSION', message);
+      }
       replay.apply(entry);
       const needsCheckpoint = store.dirtyBytes > options.dirtyBytesMax || machine.needsReload === true;
       if (!needsCheckpoint || entry.index > settledIndex) continue;

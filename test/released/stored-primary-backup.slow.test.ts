@@ -1,3 +1,0 @@
-import { isRepetition, recordedReleases, testStoredData } from './stored/releases.ts';
-
-for (const release of recordedReleases) testStoredData(release, isRepetition);

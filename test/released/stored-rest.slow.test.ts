@@ -1,0 +1,3 @@
+import { isInGate, recordedReleases, testStoredData } from './stored/releases.ts';
+
+for (const release of recordedReleases) testStoredData(release, (name) => !isInGate(release, name));
