@@ -154,3 +154,15 @@ test('changes that lift a restriction only together are refused', () => {
   for (const change of changes) assert.equal(liftRefusal(stateOf([a, b]), [change]), null);
   assert.match(String(liftRefusal(stateOf([a, b]), changes)), /"b" would no longer keep .* flushall/);
 });
+
+test('a + rule that moves to another role is not a new grant', () => {
+  const data = roleOf('data', { write: ['redis/'] });
+  const { users, roles } = stateOf([data, roleOf('noflush', { rules: ['+@all', '-flushall'] })]);
+  const state = {
+    users,
+    roles: new Map(roles).set('nokeys', roleOf('nokeys', { rules: ['+@all', '-keys'] })),
+  };
+  assert.deepEqual(liftedBy(state, { action: 'set-user', user: 'ada', roles: ['data', 'nokeys'] }), [
+    'the role "noflush" would no longer keep the user "ada" from running flushall',
+  ]);
+});

@@ -136,10 +136,11 @@ const grantsAny = ({ read, write, manage, ranges = [], allow = [], rules = [] }:
   [read, write, manage, ranges, allow].some(({ length }) => length > 0) ||
   rules.some((rule) => !rule.startsWith('-'));
 
-/** The `+` rules that the user's roles did not have before. */
+/** The `+` rules that none of the user's roles had before. A rule that moves to another role grants nothing new. */
 function addedGrants(before: Held, after: Held): string[] {
-  return [...after].flatMap(([name, { rules = [] }]) => {
-    const old = [...(before.get(name)?.rules ?? [])];
+  const held = [...before.values()].flatMap(({ rules = [] }) => rules);
+  return [...after.values()].flatMap(({ rules = [] }) => {
+    const old = [...held];
     return rules.filter((rule) => {
       const at = old.indexOf(rule);
       if (at !== -1) old.splice(at, 1);
