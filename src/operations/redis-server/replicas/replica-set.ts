@@ -59,7 +59,6 @@ export interface ReplicaSetParts
 
 export class ReplicaSet implements Replication {
   delay: Promise<void> | null;
-  configDelay: Promise<void> | null = null;
   readonly replicasMin: number;
   readonly priority: number;
   readonly users = (process.env[REPLICA_USERS_VARIABLE] ?? '').split(/[\s,]+/).filter(Boolean);
@@ -71,6 +70,9 @@ export class ReplicaSet implements Replication {
   readonly #source: ReplicaSource;
   readonly #ended = new AbortController();
   #onJoined: (() => void) | null = null;
+  /** Set while a restarted primary has yet to apply its configuration: the time until which commands wait even without a leader. */
+  #configDeadlineMs: number | null = null;
+  #configDelay: Promise<void> | null = null;
 
   constructor(parts: ReplicaSetParts) {
     const { server, configured, translation } = parts;
@@ -110,6 +112,23 @@ export class ReplicaSet implements Replication {
 
   get ownRules(): OwnRules | null {
     return this.#shared.ownRules;
+  }
+
+  get configDelay(): Promise<void> | null {
+    if (!this.#isConfiguring) return null;
+    const polling = { delayMs: CONFIGURING.delayMs, clock: this.#parts.clock, ref: false };
+    this.#configDelay ??= poll(() => !this.#isConfiguring, polling).then(
+      () => void (this.#configDelay = null),
+    );
+    return this.#configDelay;
+  }
+
+  /** Without a quorum, commands must get their replies in the end. They wait again once there is a leader. */
+  get #isConfiguring(): boolean {
+    if (this.#configDeadlineMs === null || this.#ended.signal.aborted) return false;
+    return (
+      this.#parts.clock.monotonicMs() < this.#configDeadlineMs || this.#source.member.local.hasLeader === true
+    );
   }
 
   get hasOwnFile(): boolean {
@@ -246,17 +265,21 @@ export class ReplicaSet implements Replication {
   /** Applies the configuration as soon as possible. A restarted primary sets `configDelay` meanwhile. */
   async #applyConfig(configure: () => Promise<void>): Promise<void> {
     const { member } = this.#source;
-    const polling = { clock: this.#parts.clock, signal: this.#ended.signal, ref: false };
+    const { clock } = this.#parts;
+    const polling = { clock, signal: this.#ended.signal, ref: false };
     let isDone = false;
     const apply = async (): Promise<boolean> => (isDone ||= await this.#shared.apply(configure));
     if (this.role.isPrimary && member.record.stage === 'member') {
-      const isInForce = async (): Promise<boolean> => {
+      const deadlineMs = (this.#configDeadlineMs = clock.monotonicMs() + CONFIGURING.timeoutMs);
+      const isSettled = async (): Promise<boolean> => {
         const hasLeader = member.local.hasLeader === true;
-        // One attempt with a leader is enough, unless the cluster still lacks the edited users.
-        return (await apply()) || !this.role.isPrimary || (hasLeader && this.ownRules === null);
+        if ((await apply()) || !this.role.isPrimary) return true;
+        // One attempt with a leader is enough. If the cluster still lacks the edited users, attempts continue until the deadline.
+        return hasLeader && (this.ownRules === null || clock.monotonicMs() >= deadlineMs);
       };
-      const end = (): void => void (this.configDelay = null);
-      await (this.configDelay = poll(isInForce, { ...polling, ...CONFIGURING }).then(end, end));
+      await poll(isSettled, { ...polling, delayMs: CONFIGURING.delayMs }).finally(
+        () => (this.#configDeadlineMs = null),
+      );
     }
     await poll(apply, { ...polling, delayMs: SETTINGS_EVERY_MS });
   }
