@@ -80,12 +80,13 @@ auth:
   # Whether to create the user admin, and the roles and users below.
   enabled: false
   # Without enabled, whether a new cluster gets the users admin and default, with passwords in the Secret
-  # <name>-credentials. It gets none with config.protectedMode=false or tls.clientCertAuth.
+  # <name>-credentials. It gets none with config.protectedMode=false or tls.clientCertAuth, or under
+  # Argo CD and helm template. A cluster that has these users keeps them.
   generate: true
   # Whether clients must log in. Until all clients have credentials, set it and config.protectedMode to false.
   required: true
   # With enabled, a Secret with the password of each user, under the user's name. By default, the chart generates one.
-  # Argo CD and helm template need your own, because they would generate new passwords each time.
+  # Argo CD and helm template need your own, because the chart cannot read a generated one there.
   secretName: ''
   # For example, shop: { read: [config/], write: [sessions/], deny: [flushall] }, or offsite: { backup: true }
   # A role can also allow administrative Redis commands, and have ACL rules: { allow: [latency], rules: ['~app:*', +@read] }

@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { Redis } from 'ioredis';
+import { parseAllDocuments } from 'yaml';
 import { programVersion } from '#dist/common/program-version.js';
 import { busyPlan, faults, isFromPod, type ApiProxy, type FaultPlan } from '../../support/api-proxy.ts';
 import { Authority } from '../../support/common/tls/authority.ts';
@@ -131,6 +132,85 @@ describe('docs/kubernetes.md', { skip, concurrency: 3 }, () => {
     await namespace.settled(1, old);
     assert.equal(namespace.passwordOf('default', 0), password);
     assert.match(await namespace.runAs('default', 0, 'kvraft', 'get', 'greeting'), /hello/);
+  });
+
+  /** The users whose passwords an installation would generate. */
+  async function generatedIn(namespace: string, values: object): Promise<string> {
+    const args = [
+      'template',
+      'db',
+      chart,
+      '--dry-run=server',
+      '--take-ownership',
+      `--namespace=${namespace}`,
+    ];
+    const secret = parseAllDocuments(await kubernetes.helm(...args, ...valueArguments(values)))
+      .map((document) => document.toJS() as { metadata: { name: string }; data?: object })
+      .find(({ metadata }) => metadata.name === 'db-credentials');
+    return Object.keys(secret?.data ?? {}).join();
+  }
+
+  test('passwords are generated for a new cluster, unless its clients have another way in', async () => {
+    const name = 'servicemonitors.monitoring.coreos.com';
+    const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+    await kubernetes.api.call('POST', '/apis/apiextensions.k8s.io/v1/customresourcedefinitions', {
+      metadata: { name },
+      spec: {
+        group: 'monitoring.coreos.com',
+        scope: 'Namespaced',
+        names: { plural: 'servicemonitors', kind: 'ServiceMonitor' },
+        versions: [{ name: 'v1', served: true, storage: true, schema }],
+      },
+    });
+    await kubernetes.ask('wait', '--for=condition=Established', `crd/${name}`);
+    const users = { ada: { roles: [] }, bot: { roles: [], password: false } };
+    for (const [values, names] of [
+      [{}, 'admin,default'],
+      [{ serviceMonitor: { enabled: true } }, 'admin,default,prometheus'],
+      [{ auth: { enabled: true, users } }, 'ada,admin'],
+      [{ auth: { enabled: true, secretName: 'passwords' } }, ''],
+      [{ auth: { generate: null } }, ''],
+      [{ config: { protectedMode: false } }, ''],
+      [{ tls: { enabled: true, secretName: 'certificate', clientCertAuth: true } }, ''],
+    ] as const)
+      assert.equal(await generatedIn('not-yet-created', values), names, JSON.stringify(values));
+  });
+
+  test('passwords are generated for an existing cluster only if it has generated ones', async () => {
+    await using namespace = await Namespace.create({ kubernetes, kubelet }, 'leftovers');
+    const generated = (generate: boolean): Promise<string> =>
+      generatedIn('leftovers', { auth: { generate } });
+    const addClaim = (name: string): Promise<unknown> =>
+      kubernetes.api.call('POST', namespace.path('persistentvolumeclaims'), {
+        metadata: { name },
+        spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+      });
+    await addClaim('data-db-jobs-0');
+    assert.equal(await generated(true), 'admin,default', 'the claim of another cluster');
+    await addClaim('data-db-2');
+    assert.equal(await generated(true), '', 'a claim without the Secret');
+
+    await kubernetes.api.call('POST', namespace.path('secrets'), {
+      metadata: { name: 'db-credentials', annotations: { 'meta.helm.sh/release-name': 'db' } },
+      stringData: { admin: 'a', default: 'b' },
+    });
+    assert.equal(await generated(false), 'admin,default', 'a claim with the Secret');
+    await namespace.kubectl('delete', 'pvc', 'data-db-2');
+    assert.equal(await generated(false), '', 'only the Secret');
+    assert.equal(await generatedIn('leftovers', { config: { protectedMode: false } }), '', 'only the Secret');
+
+    const labels = { app: 'db' };
+    await kubernetes.api.call('POST', '/apis/apps/v1/namespaces/leftovers/statefulsets', {
+      metadata: { name: 'db' },
+      spec: {
+        replicas: 0,
+        selector: { matchLabels: labels },
+        template: { metadata: { labels }, spec: { containers: [{ name: 'kvraft', image: 'kvraft' }] } },
+      },
+    });
+    assert.equal(await generated(true), '', 'servers that were installed after the Secret');
+    await namespace.kubectl('annotate', 'statefulset', 'db', 'kvraft/generated-passwords=true');
+    assert.equal(await generated(false), 'admin,default', 'servers with generated users');
   });
 
   test('a running cluster gets TLS, users and continuous backups', async () => {

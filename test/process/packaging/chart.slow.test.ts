@@ -103,22 +103,9 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
     }
   });
 
-  test('generates the passwords of a new cluster, unless its clients have another way in', async () => {
-    const generatedFor = async (values: object): Promise<string> => {
-      const secret = (await manifestsOf(values)).find(({ metadata }) => metadata.name === 'db-credentials');
-      return Object.keys(secret?.data ?? {}).join();
-    };
-    const users = { ada: { roles: [] }, bot: { roles: [], password: false } };
-    for (const [values, names] of [
-      [{}, 'admin,default'],
-      [{ serviceMonitor: { enabled: true } }, 'admin,default,prometheus'],
-      [{ auth: { enabled: true, users } }, 'ada,admin'],
-      [{ auth }, ''],
-      [{ auth: { generate: null } }, ''],
-      [{ config: { protectedMode: false } }, ''],
-      [{ tls: { ...tls, clientCertAuth: true } }, ''],
-    ] as const)
-      assert.equal(await generatedFor(values), names, JSON.stringify(values));
+  test('generates no users or passwords if it cannot see the cluster', async () => {
+    assert.doesNotMatch(JSON.stringify(await manifestsOf({})), /db-credentials|db-users/);
+    await assert.rejects(render({ auth: { enabled: true } }), { stderr: /requires auth\.secretName/ });
   });
 
   test('gives the backup the cluster secret if there are no users', async () => {
@@ -379,7 +366,6 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
     await assert.rejects(render({ auth: optional }), { stderr: /config\.protectedMode=false/ });
     for (const [values, expected] of [
       [{ serviceMonitor, config: { publicMetrics: true } }, [true, true]],
-      [{ serviceMonitor }, [true, false]],
       [{ serviceMonitor, auth }, [true, false]],
       [{ serviceMonitor, tls: { ...tls, clientCertAuth: true } }, [true, false]],
       [{ serviceMonitor, config: { protectedMode: false } }, [false, false]],

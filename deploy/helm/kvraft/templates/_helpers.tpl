@@ -59,17 +59,39 @@ annotations:
 {{- end }}
 
 {{/*
+Not empty if lookup works. Under Argo CD and helm template, it finds nothing. Every namespace has this ConfigMap, but
+helm install --create-namespace renders before the namespace exists. Only then is a cluster-wide permission needed.
+*/}}
+{{- define "kvraft.canLookUp" -}}
+{{- if lookup "v1" "ConfigMap" .Release.Namespace "kube-root-ca.crt" }}true
+{{- else if lookup "v1" "Namespace" "" "default" }}true
+{{- end }}
+{{- end }}
+
+{{/* Not empty if the volume claim of any server exists. */}}
+{{- define "kvraft.hasClaims" -}}
+{{- $pattern := printf "^data-%s-[0-9]+$" (include "kvraft.fullname" . | regexQuoteMeta) }}
+{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "" | default dict).items }}
+{{- if regexMatch $pattern .metadata.name }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{/*
 Not empty if the chart declares users. Without auth.enabled, it does so for a new cluster that no application could use
-otherwise, and then keeps them. It leaves other clusters alone, because it would overwrite the password of their admin.
+otherwise, and then keeps them, whatever auth.generate is. It leaves other clusters alone, because it would overwrite
+the password of their admin. The generated Secret can outlive its cluster, so it counts only for volumes without servers.
 */}}
 {{- define "kvraft.hasUsers" -}}
 {{- if .Values.auth.enabled }}true
-{{- else if .Values.auth.generate }}
-{{- $name := include "kvraft.fullname" . }}
-{{- $servers := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | default dict }}
-{{- $hasGenerated := or (include "kvraft.generatedSecret" . | fromJson) (dig "metadata" "annotations" "kvraft/generated-passwords" "" $servers) }}
+{{- else if include "kvraft.canLookUp" . }}
+{{- $servers := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "kvraft.fullname" .) }}
 {{- $isClosed := and (dig "protectedMode" true (.Values.config | default dict)) .Values.auth.required (not .Values.tls.clientCertAuth) }}
-{{- if or $hasGenerated (and $isClosed (not $servers) (not (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name)))) }}true{{ end }}
+{{- if $servers }}
+{{- dig "metadata" "annotations" "kvraft/generated-passwords" "" $servers }}
+{{- else if include "kvraft.hasClaims" . }}
+{{- if include "kvraft.generatedSecret" . | fromJson }}true{{ end }}
+{{- else if and .Values.auth.generate $isClosed }}true
+{{- end }}
 {{- end }}
 {{- end }}
 

@@ -85,6 +85,9 @@
 {{- end }}
 
 {{- with .Values.auth }}
+{{- if and .enabled (not .secretName) (not (include "kvraft.canLookUp" $)) }}
+{{- fail "auth.enabled requires auth.secretName: a Secret with the password of admin and of each other user. Under Argo CD and helm template, the chart cannot generate passwords" }}
+{{- end }}
 {{- if and (not .enabled) (or .users .roles) }}
 {{- fail "auth.users and auth.roles have no effect without auth.enabled" }}
 {{- end }}
