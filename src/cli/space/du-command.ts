@@ -129,7 +129,7 @@ function keyNotes({
 }: KeyUsage): string[] {
   const mayMeanRedis = total.keys === 0 && prefix.key !== '' && !prefix.key.startsWith(REDIS_PREFIX);
   return [
-    ...(isStale === true
+    ...(isStale
       ? [
           `Warning: the keys are those of server ${answeredBy}, which is behind or has no leader: see kvraft status.`,
         ]

@@ -39,7 +39,7 @@ export async function affectedUsers(
   readAccess: () => Promise<readonly AccessPage[]>,
 ): Promise<string[]> {
   const servers = rows.filter((row) => row.up);
-  if (Math.max(...servers.map(({ release = 1 }) => release)) !== CHANGED - 1) return [];
+  if (Math.max(...servers.map(({ release }) => release)) !== CHANGED - 1) return [];
   const hasRedisPort = servers.some(
     ({ listeners, legacy }) => legacy !== undefined || listeners.some(({ name }) => name === 'redis'),
   );

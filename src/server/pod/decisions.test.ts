@@ -11,7 +11,7 @@ function cluster(voters: readonly number[], more: Partial<ClusterView> = {}): Cl
 }
 
 test('only pods beyond the number of replicas are removed, and none when scaling to zero', () => {
-  const { places = [] } = cluster([0, 1, 2, 3]);
+  const { places } = cluster([0, 1, 2, 3]);
   const view = cluster([0, 1, 2, 3], {
     learners: [4, 6],
     places: [

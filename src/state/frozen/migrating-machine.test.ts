@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { isDamage } from '../../common/damage.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { OLDEST_RELEASE, RELEASE } from '../../common/releases.ts';
+import { recordKey } from '../format/records.ts';
 import { hasHeader } from '../saved/state-header.ts';
 import { MemoryStorage } from '../values/memory-storage.ts';
 import { MigratingMachine } from './migrating-machine.ts';
@@ -91,10 +92,7 @@ test('damage that the frozen machine finds is recognized as damage', () => {
   machine.upgrade(OLDEST_RELEASE - 1, 0);
   new Client(machine).do(1, set('a', '1'));
   machine.save();
-  const [[record = ''] = []] = [...storage.range({ start: '', end: '\xff' })].filter(
-    ([key]) => key.length === 2 && key.endsWith('a'),
-  );
-  storage.put(record, Buffer.of(1));
+  storage.put(recordKey('a'), Buffer.of(1));
   assert.throws(
     () => checkAnyState(storage),
     (error) => error instanceof KvraftError && isDamage(error),

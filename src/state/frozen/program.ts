@@ -1,5 +1,6 @@
 /** Loads the state machine of version 0.6.0, which implements the rules of releases 1 to 6. `scripts/freeze.mjs` builds it. */
 import { createHash } from 'node:crypto';
+// oxlint-disable-next-line no-restricted-imports -- It reads a part of the program, and no data.
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { compileFunction } from 'node:vm';
@@ -48,7 +49,7 @@ export function loadFrozenProgram(): FrozenProgram {
   const program = {};
   const requireFromHost = (id: string): unknown => (id === HOST_MODULE ? { KvraftError } : require(id));
   const run = compileFunction(code.toString('latin1'), ['exports', 'require'], { filename: FROZEN_FILE });
-  run.call(undefined, program, requireFromHost);
+  (run as (exports: object, require: typeof requireFromHost) => void)(program, requireFromHost);
   return program as FrozenProgram;
 }
 

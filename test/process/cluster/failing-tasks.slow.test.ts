@@ -40,7 +40,7 @@ async function start(t: TestContext, prepare: (directory: string) => object | Pr
       .toSorted()
       .join();
   const summaries = async (): Promise<string> => {
-    const { problems = [] } = (await (await fetch(`${url}/v1/cluster`)).json()) as ClusterState;
+    const { problems } = (await (await fetch(`${url}/v1/cluster`)).json()) as ClusterState;
     return problems.map(({ summary }) => summary).join('\n');
   };
   return { server, directory, clock, url, tasks, summaries };

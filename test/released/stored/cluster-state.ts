@@ -145,7 +145,7 @@ function observeStatus(cluster: ServedFolders): object {
 
 /** Tries the writes that alarms and an import refuse. Disarms the alarms. */
 async function observeRefusals(cluster: ServedFolders, client: Client): Promise<object> {
-  const { alarms = [], importedDatabases = [] } = cluster.status(0);
+  const { alarms, importedDatabases } = cluster.status(0);
   const ports = cluster.ports(0);
   const put = await outcomeOf(client.put('written since', 'a').then(() => 'accepted'));
   for (const { type, member } of alarms)
@@ -224,7 +224,7 @@ async function observeExpiry(cluster: ServedFolders, before: readonly string[]):
       (key) => ({ key: shown(Buffer.from(key)) }),
     );
   const after = await keysOf(client);
-  const { importedDatabases = [] } = cluster.status(0);
+  const { importedDatabases } = cluster.status(0);
   if (importedDatabases.length > 0) await sendRedis(client, 0, [[IMPORT.end, IMPORT_TOKEN]]);
   return { expired: missing(before, after), expiredAfterImport: missing(after, await keysOf(client)) };
 }

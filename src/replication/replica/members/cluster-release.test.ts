@@ -236,7 +236,7 @@ test('a leader raises an earlier cluster version at once, but only to the oldest
   server.clock.advance(FINISH_MS);
   assert.equal(server.tick(), undefined, 'the newest release waits for the migration');
   release.migrate({ role: 'follower', term: 1 });
-  assert.match(release.migration, /restart an older leader/);
+  assert.match(release.migration, /stop all servers and start them with this version/);
   release.migrate({ role: 'leader', term: 2 });
   assert.deepEqual(written, [], 'the entries of earlier terms come first');
   server.connections.clear();

@@ -77,7 +77,10 @@ export class ClusterRelease {
   /** What the migration of an older cluster's data is waiting for, or empty. */
   get migration(): string {
     if (this.needs.release >= OLDEST_RELEASE || this.#parts.store.position.index === 0) return '';
-    return `for cluster version ${OLDEST_RELEASE}: start a majority of the servers, and restart an older leader with this version of kvraft`;
+    return (
+      `for cluster version ${OLDEST_RELEASE}: finish the upgrade with kvraft ${versionFor(OLDEST_RELEASE)}, ` +
+      'or stop all servers and start them with this version (docs/upgrading.md#older-data)'
+    );
   }
 
   /**

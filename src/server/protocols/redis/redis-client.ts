@@ -26,9 +26,11 @@ import { Encoded, error } from './wire/resp-replies.ts';
 
 export const NO_LOGIN = error('NOAUTH Authentication required.');
 
-/** The reply for `UNAUTHENTICATED`. */
-export const loginError = (refusal: KvraftError): RedisError =>
-  refusal instanceof ProtectedModeError ? error(`DENIED ${refusal.message}`) : NO_LOGIN;
+/** The reply to a client that is not admitted. Without a particular reason, it is `otherwise`. */
+export function loginError(refusal: KvraftError, otherwise = NO_LOGIN): RedisError {
+  if (refusal.code === 'RESTORING') return error(`LOADING ${refusal.message}`);
+  return refusal instanceof ProtectedModeError ? error(`DENIED ${refusal.message}`) : otherwise;
+}
 
 /** The settings that all connections of a listener share. */
 export interface RedisSetup extends Pick<

@@ -32,7 +32,10 @@ export interface GateSetup extends Pick<
 > {
   /** Receives the refusals for a limit. Default: none. */
   readonly logger?: Logger;
-  readonly machine: Pick<KvStateMachine, 'access' | 'lease' | 'quotas' | 'settings' | 'chosenSettings'>;
+  readonly machine: Pick<
+    KvStateMachine,
+    'access' | 'lease' | 'quotas' | 'settings' | 'chosenSettings' | 'isFrozen'
+  >;
   readonly clock: Clock;
   readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void): void;
   /** Absent if there is no audit log. */
@@ -84,6 +87,10 @@ export class Gate implements PrincipalHost {
 
   get access(): AccessView {
     return this.#setup.machine.access;
+  }
+
+  get isMigrating(): boolean {
+    return this.#setup.machine.isFrozen;
   }
 
   get settings(): object {

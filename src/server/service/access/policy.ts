@@ -54,7 +54,7 @@ type Missing = string | { readonly unmatched: string };
 export interface PolicySetup {
   readonly machine: Pick<
     KvStateMachine,
-    'access' | 'quotas' | 'release' | 'settings' | 'lease' | 'leaseKeys' | 'isLoading'
+    'access' | 'quotas' | 'release' | 'settings' | 'lease' | 'leaseKeys' | 'isLoading' | 'isFrozen'
   >;
   readonly rates: RequestRates;
   /** Null without an audit log. */
@@ -172,7 +172,10 @@ export class Policy {
   closedDenial(principal: Principal): KvraftError | null {
     const reason = this.#setup.whyClosed?.() ?? '';
     if (reason === '') return principal.isShutOut ? principal.refusal : null;
-    return principal.peer.isOwner === true ? null : unauthenticated(`authentication required: ${reason}`);
+    if (principal.peer.isOwner === true) return null;
+    return this.#setup.machine.isFrozen
+      ? principal.refusal
+      : unauthenticated(`authentication required: ${reason}`);
   }
 
   /** Whether an operation renews or revokes a lease whose owner cannot be checked. The caller needs a read barrier first. */

@@ -7,6 +7,7 @@ import type { AccessView } from '../../../state/access/access.ts';
 import { ALL_PERMISSIONS, NO_PERMISSIONS, type Permissions } from '../../../state/access/permissions.ts';
 import type { PermissionLevel } from '../../../api/access-change.ts';
 import { SERVER } from '../../../state/commands.ts';
+import { migrating } from '../../../state/frozen/refusal.ts';
 import type { Credential, LegacyClients } from './legacy-clients.ts';
 import { isOfPassword } from './login-tokens.ts';
 import { UNKNOWN_PEER, type Peer } from './peer.ts';
@@ -39,6 +40,8 @@ export interface PrincipalHost {
   readonly tokenUses: Pick<TokenUses, 'period' | 'note'>;
   /** True while the server refuses clients, because it waits for authentication to be enabled. */
   readonly isClosed: boolean;
+  /** True while it is closed for a migration. A client should then retry, and not doubt its credentials. */
+  readonly isMigrating: boolean;
   /** Null if it is off. */
   readonly protectedMode: ProtectedMode | null;
   /** Returns the login for the name in a certificate, or null if there is no such user. */
@@ -95,6 +98,7 @@ export class Principal {
 
   /** The error for a client that is not authenticated. */
   get refusal(): KvraftError {
+    if (this.#host.isMigrating) return migrating();
     const mode = this.isShutOut ? this.#host.protectedMode : null;
     return mode === null ? authenticationRequired() : new ProtectedModeError(mode.refusal);
   }

@@ -98,7 +98,7 @@ function Summary({ usage }: { readonly usage: KeyUsage }) {
   const { total, growthMs, answeredBy, at, isApproximate, isPartial, isStale, prefix } = usage;
   return (
     <>
-      {isStale === true && (
+      {isStale && (
         <Notice tone="warn">
           <strong>These figures may be stale.</strong> Server {answeredBy} is behind or has no leader.{' '}
           <a href={linkTo('cluster')}>See why</a>.

@@ -149,7 +149,7 @@ export const connectionHandlers = {
     logIn,
     refuseHello({ isGuest, principal, setup }) {
       if (!isGuest || admitsGuests(setup.cluster)) return null;
-      return principal.isShutOut ? loginError(principal.refusal) : HELLO_WITHOUT_LOGIN;
+      return loginError(principal.refusal, HELLO_WITHOUT_LOGIN);
     },
     // The id counts the server's connections.
     identify: (client) => [client.setup.cluster.version, client.isGuest ? 0 : client.id, helloFields(client)],
