@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ConsoleFixture, noBrowser } from '../support/browser.ts';
 import { freePorts } from '../support/ports.ts';
+import { until } from '../support/processes.ts';
 import { redisClient } from '../support/redis-data.ts';
 
 test('the console undoes a flush', { skip: noBrowser }, async (t) => {
@@ -15,6 +16,13 @@ test('the console undoes a flush', { skip: noBrowser }, async (t) => {
   const says = (text: string | RegExp): Promise<void> => dialog.getByText(text).waitFor();
   const restoreButton = dialog.getByRole('button', { name: /^Restore/ });
   const openLatest = async (): Promise<void> => {
+    // The server reuses the status of the cluster for a second.
+    const { version } = await client.status();
+    await until('the status has the latest flush', async () => {
+      const response = await fetch(new URL('/v1/cluster', fixture.address(0)));
+      const { servers } = (await response.json()) as { servers: { version: number }[] };
+      return servers.every((server) => server.version >= version);
+    });
     await page.goto('about:blank');
     await page.goto(`${fixture.address(0)}#/backups`);
     await page
