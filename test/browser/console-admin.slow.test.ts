@@ -88,6 +88,7 @@ describe('administration in the console', { skip: noBrowser }, () => {
     const { client } = fixture;
     await client.put('app/ 1', 'v');
     await client.quotas.set('hidden/', { requests: 5 });
+    await show('quotas');
     await button('New quota').click();
     await fill('Key prefix', 'app/ ');
     await fill('Maximum size of keys and values', 'much');
