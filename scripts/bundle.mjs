@@ -15,8 +15,8 @@ const dir = join(dist, 'bundle');
 const ENTRY_POINTS = [
   'cli/main.js',
   'cli/soak/worker.js',
-  'replication/store/lmdb-worker.js',
-  'replication/store/prefetch/fetch-worker.js',
+  'storage/store/lmdb-worker.js',
+  'storage/store/prefetch/fetch-worker.js',
   'server/listeners/threads/client-thread.js',
   'server/listeners/threads/port-copier.js',
 ];

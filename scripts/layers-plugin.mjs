@@ -6,6 +6,7 @@ const replication = (...names) => names.map((name) => `replication/${name}`);
 const server = (...names) => names.map((name) => `server/${name}`);
 const verification = (...names) => names.map((name) => `verification/${name}`);
 const migrating = ['common/tls', 'api', 'client', 'state', 'backup', 'migration'];
+const storage = ['storage/wal', 'storage/store'];
 const serving = server('service', 'listeners', 'protocols');
 
 /**
@@ -19,38 +20,27 @@ const uses = {
   api: [],
   client: ['common/tls', 'api'],
   'client/adapters': ['api', 'client'],
+  'storage/wal': [],
+  'storage/store': ['storage/wal'],
   'replication/raft': [],
-  'replication/primary-backup': ['replication/raft', '(replication/store)'],
-  'replication/wal': replication('raft'),
-  'replication/store': replication('raft', 'wal'),
+  'replication/primary-backup': ['replication/raft', '(storage/store)'],
   'replication/net': ['common/tls', ...replication('raft', 'primary-backup')],
-  'replication/replica': replication('raft', 'primary-backup', 'wal', 'store', 'net'),
-  state: ['api', '(replication/store)'],
+  'replication/replica': [...storage, ...replication('raft', 'primary-backup', 'net')],
+  state: ['api', '(storage/store)'],
   'server/service': ['api', 'state', 'replication/replica'],
   'server/listeners': ['common/tls', 'api', 'state', 'server/service'],
   'server/protocols': ['common/tls', 'api', 'state', ...serving],
-  server: [
-    'common/tls',
-    'api',
-    'state',
-    ...replication('raft', 'wal', 'store', 'net', 'replica'),
-    ...serving,
-  ],
+  server: ['common/tls', 'api', 'state', ...storage, ...replication('raft', 'net', 'replica'), ...serving],
   'server/embedded': ['api', 'client', 'server', ...serving],
-  'server/library': [
-    'common/tls',
-    'client',
-    'server',
-    ...replication('raft', 'wal', 'store', 'net', 'replica'),
-  ],
-  backup: ['api', 'client', 'state', '(replication/store)', 'replication/wal/node-vfs.ts', 'backup/archive'],
+  'server/library': ['common/tls', 'client', 'server', ...storage, ...replication('raft', 'net', 'replica')],
+  backup: ['api', 'client', 'state', '(storage/store)', 'storage/wal/node-vfs.ts', 'backup/archive'],
   'backup/archive': [
     ...['api', 'client', 'state', 'backup', '(replication/raft)'],
-    ...replication('store', 'replica'),
+    ...['storage/store', 'replication/replica'],
   ],
   migration: ['api', 'state', 'backup'],
   'migration/aof': [
-    ...[...migrating, 'migration/rdb', 'migration/redis', 'backup/archive', '(replication/store)'],
+    ...[...migrating, 'migration/rdb', 'migration/redis', 'backup/archive', '(storage/store)'],
     'server/protocols/redis/wire/resp-parser.ts',
   ],
   'migration/load': [...migrating, 'migration/aof', 'migration/rdb'],
@@ -59,7 +49,7 @@ const uses = {
   'migration/redis': [...migrating, 'migration/rdb', 'server/protocols/redis/dispatch.ts'],
   'migration/redis/export': [
     ...[...migrating, 'migration/redis', 'backup/archive'],
-    ...['(replication/raft)', '(replication/store)', 'replication/replica/log/log-export.ts'],
+    ...['(replication/raft)', '(storage/store)', 'replication/replica/log/log-export.ts'],
   ],
   'verification/invariants': replication('raft', 'primary-backup'),
   'verification/linearizability': [],
@@ -67,7 +57,8 @@ const uses = {
   'verification/tester': ['common/tls', 'api', 'server/protocols/text/wire/', 'verification/linearizability'],
   'verification/sim': [
     ...['api', 'client', 'state', ...serving],
-    ...replication('raft', 'primary-backup', 'wal', 'store', 'net', 'replica'),
+    ...storage,
+    ...replication('raft', 'primary-backup', 'net', 'replica'),
     ...verification('generators', 'invariants', 'linearizability'),
   ],
   'verification/testing': ['api', 'client', 'state', ...serving, ...verification('sim', 'linearizability')],

@@ -1,4 +1,4 @@
-import type { Vfs, VfsFile } from '#dist/replication/wal/vfs.js';
+import type { Vfs, VfsFile } from '#dist/storage/wal/vfs.js';
 
 /** The system calls that a log makes while serving requests. */
 export interface LogWork {

@@ -18,7 +18,7 @@ import { Scheduler } from '#dist/verification/sim/scheduler.js';
 import { SimServer, type ServerEvents } from '#dist/verification/sim/sim-server.js';
 import { peerWireFormat } from '#dist/verification/sim/wire-format.js';
 import { redisPortOf } from '#dist/verification/sim/redis/redis-port.js';
-import type { Vfs } from '#dist/replication/wal/vfs.js';
+import type { Vfs } from '#dist/storage/wal/vfs.js';
 import { textDialects } from '#dist/server/protocols/text/wire/text-dialects.js';
 import { textRequestLimits } from '#dist/server/protocols/text/wire/text-requests.js';
 import { requestSettings } from '#dist/server/service/effective-settings.js';

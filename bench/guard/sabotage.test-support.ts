@@ -1,6 +1,6 @@
 import { RingQueue } from '#dist/base/ring-queue.js';
 import type { KvService } from '#dist/server/service/kv-service.js';
-import type { Vfs, VfsFile } from '#dist/replication/wal/vfs.js';
+import type { Vfs, VfsFile } from '#dist/storage/wal/vfs.js';
 import type { KeyChanged } from './guard-cluster.ts';
 
 /** Disables group commit: each write starts only after the previous one has completed. */

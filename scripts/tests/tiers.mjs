@@ -13,8 +13,8 @@ export const testFiles = () =>
 
 /** The slow tests that are part of the gate, besides `test/smoke/`. */
 const SLOW_IN_GATE = [
-  'dist/replication/wal/node-vfs.test.js',
-  'dist/replication/store/lmdb-kill.slow.test.js',
+  'dist/storage/wal/node-vfs.test.js',
+  'dist/storage/store/lmdb-kill.slow.test.js',
   'dist/state/values/value-files.slow.test.js',
   'dist/test/process/access/policy-matrix.slow.test.js',
   'dist/test/process/cli/secure-init.slow.test.js',

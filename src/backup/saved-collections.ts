@@ -23,7 +23,7 @@ import { RedisState } from '../state/redis/state.ts';
 import { Aborted } from '../state/redis/aborted.ts';
 import { Work } from '../state/redis/work.ts';
 import { StateHash } from '../state/format/state-hash.ts';
-import type { StateKey, StateStorage } from '../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../storage/store/store.ts';
 import type { FieldClock } from '../state/redis/expiring-hash.ts';
 import { wallTimeOf, type BackupHead } from '../state/backup/format.ts';
 import { openTemporaryFile } from '../common/own-directories.ts';

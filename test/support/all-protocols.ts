@@ -4,7 +4,7 @@ import { silentLogger } from '#dist/base/logger.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import { RELEASE } from '#dist/common/releases.js';
 import { REDIS_VERSION } from '#dist/api/redis/request.js';
-import type { StateStorage } from '#dist/replication/store/store.js';
+import type { StateStorage } from '#dist/storage/store/store.js';
 import { Admission } from '#dist/server/listeners/admission.js';
 import type { Listener } from '#dist/server/listeners/listener.js';
 import { etcdAnswers } from '#dist/server/protocols/etcd/etcd-answers.js';

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { lockDirectory, type DirectoryLock } from '#dist/replication/wal/directory-lock.js';
+import { lockDirectory, type DirectoryLock } from '#dist/storage/wal/directory-lock.js';
 import { KvraftError } from '#dist/common/errors.js';
 import { RELEASE } from '#dist/common/releases.js';
 import { until } from './processes.ts';

@@ -83,17 +83,17 @@ test("the image's Node.js runs the gate with default settings", () => {
 
 test('a change selects the tests that import it, run it or read it', () => {
   const tests = [
-    'replication/wal/crash',
+    'storage/wal/crash',
     'test/process/cluster/crashes',
     'test/browser/console',
     'test/process/docs/tutorial',
   ].map((name) => `dist/${name}.slow.test.js`);
   const [wal, crashes, browser, tutorial] = tests;
   const selected = (change: string) => affectedBy([change], tests);
-  assert.deepEqual(selected('src/replication/wal/format.ts'), tests);
+  assert.deepEqual(selected('src/storage/wal/format.ts'), tests);
   assert.deepEqual(selected('package-lock.json'), tests);
   assert.deepEqual(selected('src/server/runtime/server.ts'), [crashes, browser, tutorial]);
-  assert.deepEqual(selected('src/replication/wal/crash.slow.test.ts'), [wal]);
+  assert.deepEqual(selected('src/storage/wal/crash.slow.test.ts'), [wal]);
   assert.deepEqual(selected('docs/tutorial.md'), [tutorial]);
   assert.deepEqual(affectedBy(['src/web/console/new.tsx'], [wal, crashes, browser]), [browser]);
 });

@@ -17,7 +17,7 @@ import { limits } from '../../common/limits.ts';
 import type { StateMachine } from '../../common/state-machine.ts';
 import type { Entry } from '../../replication/raft/types.ts';
 import { decodePage } from '../../replication/replica/log/log-export.ts';
-import type { HeldState } from '../../replication/store/store.ts';
+import type { HeldState } from '../../storage/store/store.ts';
 import { programVersion } from '../../common/program-version.ts';
 import { StateBackup } from '../../state/backup/backup.ts';
 import { BackupWriter } from '../../state/backup/writer.ts';

@@ -13,7 +13,7 @@ import { poll } from '../../base/retry.ts';
 import type { Client } from '../../client/index.ts';
 import { hasCode, invalid, KvraftError, messageOf } from '../../common/errors.ts';
 import { partialName } from '../../common/output-files.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import { loadRecipients, recipientsOf } from '../encryption.ts';
 import { ask } from '../promised.ts';
 import { isUrl, openStorage } from '../storage/location.ts';

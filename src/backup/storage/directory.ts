@@ -4,7 +4,7 @@ import { sep } from 'node:path';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { hasCode, isSystemError } from '../../common/errors.ts';
 import { partialName } from '../../common/output-files.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import type { Chunks, Storage, StoredObject } from './storage.ts';
 
 const CHUNK_BYTES = 1024 * 1024;

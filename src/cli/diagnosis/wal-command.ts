@@ -2,10 +2,10 @@ import { dirname, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { invalid } from '../../common/errors.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
-import { dumpWal, NOT_USABLE } from '../../replication/wal/dump.ts';
-import { SLOTS_FILE } from '../../replication/wal/hard-state-slots.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
-import { sequenceOf } from '../../replication/wal/segment.ts';
+import { dumpWal, NOT_USABLE } from '../../storage/wal/dump.ts';
+import { SLOTS_FILE } from '../../storage/wal/hard-state-slots.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
+import { sequenceOf } from '../../storage/wal/segment.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 

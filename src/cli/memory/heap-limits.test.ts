@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { virtualTime } from '#test/support/replication/store/store.js';
+import { virtualTime } from '#test/support/storage/store/store.js';
 import { raiseHeapLimits, sizeYoungGeneration } from './heap-limits.ts';
 
 const MIB = 2 ** 20;

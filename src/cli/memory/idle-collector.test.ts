@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '../../base/prng.ts';
-import { virtualTime } from '#test/support/replication/store/store.js';
+import { virtualTime } from '#test/support/storage/store/store.js';
 import { collectWhenIdle } from './idle-collector.ts';
 
 const MIB = 1024 * 1024;

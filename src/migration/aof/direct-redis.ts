@@ -13,7 +13,7 @@ import { databasePrefix } from '../../api/redis/request.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import { poll } from '../../base/retry.ts';
 import { KvraftError } from '../../common/errors.ts';
-import type { HeldState, Store } from '../../replication/store/store.ts';
+import type { HeldState, Store } from '../../storage/store/store.ts';
 import { HeldKeys } from '../../state/backup/held-keys.ts';
 import type { BulkLoad } from '../../state/machine/bulk-load.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';

@@ -21,7 +21,7 @@ import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { syncDirectory } from '../../base/sync-directory.ts';
 import { hasCode } from '../../common/errors.ts';
 import { MOVED_FILE } from '../../server/members/moved-data.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import { mountOf } from './system.ts';
 
 const CHUNK_BYTES = 1024 * 1024;

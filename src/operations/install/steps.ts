@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { isSystemError, messageOf } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
-import { lockDirectory } from '../../replication/wal/directory-lock.ts';
+import { lockDirectory } from '../../storage/wal/directory-lock.ts';
 import { refused } from '../refused.ts';
 import { failure, run } from './system.ts';
 

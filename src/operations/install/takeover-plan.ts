@@ -8,7 +8,7 @@ import { freeBlockBytes } from '../../common/free-space.ts';
 import { withVariables } from '../../common/input/variables.ts';
 import { serverOf } from '../../replication/raft/types.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import { serverDirectory } from '../../server/config/config.ts';
 import { REDIS_VOLUME } from '../config/layout.ts';
 import type { Files } from '../config/new-config.ts';

@@ -7,7 +7,7 @@ import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { messageOf } from '../../common/errors.ts';
 import { parseWitnessReport } from '../../replication/replica/members/witnesses.ts';
-import { lockDirectory } from '../../replication/wal/directory-lock.ts';
+import { lockDirectory } from '../../storage/wal/directory-lock.ts';
 import type { WitnessState, WitnessStore } from './witness.ts';
 
 interface Stored extends WitnessState {

@@ -8,7 +8,7 @@ import type { Client } from '../../client/index.ts';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import { supports } from '../../common/releases.ts';
 import type { Reporter } from '../../common/reporter.ts';
-import { lacksSpace } from '../../replication/store/backend.ts';
+import { lacksSpace } from '../../storage/store/backend.ts';
 import { recordReplacement } from '../../server/members/replicaof/member-record.ts';
 import type { RunningServer } from '../../server/runtime/setup.ts';
 import { OPERATOR } from '../config/layout.ts';

@@ -3,7 +3,7 @@ import { readdirSync, renameSync, rmdirSync, statSync } from 'node:fs';
 import { chmod, chown, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { counted } from '../../base/counted.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import type { SavedFiles } from '../../server/protocols/redis/snapshots.ts';
 import type { StateDump } from '../../state/backup/dump.ts';
 import { warningForVersion, type RdbFormat } from '../../state/redis/rdb-encoder.ts';

@@ -1,7 +1,7 @@
 /** The process of `redis-server`. */
 import { nodeClock } from '../../base/node-clock.ts';
 import { FailureLog } from '../../common/failure-log.ts';
-import { lockDirectory } from '../../replication/wal/directory-lock.ts';
+import { lockDirectory } from '../../storage/wal/directory-lock.ts';
 import type { ServerIncarnation } from '../../server/runtime/setup.ts';
 import { ConfiguredUsers } from './configured-users.ts';
 import { applyToldRole } from './replicas/recorded-role.ts';

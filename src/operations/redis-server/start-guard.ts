@@ -25,7 +25,7 @@ import { VERSION } from '../../api/redis/rdb/format.ts';
 import { orNull } from '../../base/or-null.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { COMMAND_GUARD, hasGuard, isOnlyGuard, MANIFEST_GUARD, sizesOf } from '../../migration/aof/guard.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import { manifestOf, stampsOf } from './redis-files.ts';
 import type { FileNames } from './settings.ts';
 import { redisRunningIn } from './surroundings.ts';

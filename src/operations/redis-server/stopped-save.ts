@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { counted } from '../../base/counted.ts';
 import { MemoryAccount } from '../../common/memory-account.ts';
 import { serverOf } from '../../replication/raft/types.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import { parseConfig, readConfig } from '../../server/config/config.ts';
 import { plainServers } from '../../server/config/plain-config.ts';
 import type { SavedFiles, WriteBackRequest } from '../../server/protocols/redis/snapshots.ts';

@@ -9,7 +9,7 @@ import { trimWord } from '../../common/input/words.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import { addressText } from '../../replication/net/tcp-sockets.ts';
-import { lockDirectory } from '../../replication/wal/directory-lock.ts';
+import { lockDirectory } from '../../storage/wal/directory-lock.ts';
 import { serverAddress } from '../../server/config/addresses.ts';
 import { readConfig } from '../../server/config/config.ts';
 import type { SavedFiles, WriteBackRequest } from '../../server/protocols/redis/snapshots.ts';

@@ -16,7 +16,7 @@ import { lastEndpoints } from '../../server/members/known-addresses.ts';
 import type { JoinConfig } from '../../server/members/shared-settings.ts';
 import { saveConfig } from '../../server/config/generated-config.ts';
 import { withCurrentMembers } from '../../server/members/cluster-record.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import type { Credentials } from '../../client/credentials.ts';
 import { poll } from '../../base/retry.ts';
 import { JOINED_FILE } from '../config/layout.ts';

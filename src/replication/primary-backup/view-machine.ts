@@ -1,5 +1,5 @@
 import type { StateMachine } from '../../common/state-machine.ts';
-import type { StateStorage } from '../store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import type { Incarnation, View } from './types.ts';
 import { applyViewCommand, NO_VIEW_STATE, type ViewCommand, type ViewState } from './view-state.ts';
 

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { ENTRY_BYTES, RaftLog } from './raft-log.ts';
+import { ENTRY_BYTES } from '../../common/log-records.ts';
+import { RaftLog } from './raft-log.ts';
 import { entry, logOf } from '#test/support/replication/raft/messages.js';
 import type { Entry } from './types.ts';
 

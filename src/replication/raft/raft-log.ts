@@ -1,14 +1,11 @@
 import { assert } from '../../base/assert.ts';
-import type { Entry } from './types.ts';
+import { ENTRY_BYTES, type Entry } from './types.ts';
 
 /**
  * How many evicted slots may remain in the array before it is copied. This amortizes the cost of
  * eviction.
  */
 const SLACK_ENTRIES = 4_096;
-
-/** The memory overhead of an entry (the object and its byte view), which dominates for small entries. */
-export const ENTRY_BYTES = 200;
 
 const bytesOf = (entry: Entry | undefined): number =>
   entry === undefined ? 0 : ENTRY_BYTES + entry.data.length;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '../../base/prng.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
-import { ENTRY_BYTES } from './raft-log.ts';
+import { ENTRY_BYTES } from '../../common/log-records.ts';
 import { RawNode } from './raw-node.ts';
 import type { Ready } from './ready.ts';
 import {

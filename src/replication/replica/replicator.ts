@@ -1,5 +1,5 @@
 import type { KvraftError } from '../../common/errors.ts';
-import type { HeldState } from '../store/store.ts';
+import type { HeldState } from '../../storage/store/store.ts';
 
 /**
  * The outcome of a proposal: the state machine's `result`, or an error that says whether the command may have

@@ -4,7 +4,7 @@ import { KvraftError } from '../../common/errors.ts';
 import { isDecomposed } from '../../common/input/text.ts';
 import type { Logger } from '../../base/logger.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import type { ClusterConfig } from './config.ts';
 
 /**

@@ -12,8 +12,8 @@ import { Verdicts, type Verdict } from '../../replication/replica/integrity/verd
 import { Identity } from '../../replication/replica/members/identity.ts';
 import { isRaft } from '../../replication/replica/open/open-replica.ts';
 import type { Replica } from '../../replication/replica/replica.ts';
-import type { Store } from '../../replication/store/store.ts';
-import type { Wal } from '../../replication/wal/wal-types.ts';
+import type { Store } from '../../storage/store/store.ts';
+import type { Wal } from '../../storage/wal/wal-types.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { otherServers, serverAddress } from '../config/addresses.ts';
 import { serverDirectory, type ClusterConfig } from '../config/config.ts';

@@ -5,7 +5,7 @@ import { messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Clock } from '../../base/clock.ts';
-import { readTextOn, type Vfs } from '../../replication/wal/vfs.ts';
+import { readTextOn, type Vfs } from '../../storage/wal/vfs.ts';
 import { discard, replacedIn } from '../members/rebuild.ts';
 import type { DiscardableSpace } from './repair-rules.ts';
 

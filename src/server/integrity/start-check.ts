@@ -14,9 +14,9 @@ import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
-import { verifyClosedStore } from '../../replication/store/lmdb-scrub.ts';
-import type { StateKey } from '../../replication/store/store.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { verifyClosedStore } from '../../storage/store/lmdb-scrub.ts';
+import type { StateKey } from '../../storage/store/store.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 
 const FIRST_BYTES = 256 * 1024;
 const STEP_BYTES = 4 * 1024 * 1024;

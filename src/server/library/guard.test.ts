@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RELEASE_1 } from '../../common/releases.ts';
 import type { PeerIdentity, Transport, TransportHandler } from '../../replication/net/transport.ts';
-import { virtualTime } from '#test/support/replication/store/store.js';
-import type { Wal } from '../../replication/wal/wal-types.ts';
+import { virtualTime } from '#test/support/storage/store/store.js';
+import type { Wal } from '../../storage/wal/wal-types.ts';
 import { Guard } from './guard.ts';
 
 test('errors thrown by a replica do not propagate to its callers', () => {

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Transport } from '../../replication/net/transport.ts';
-import type { Wal } from '../../replication/wal/wal-types.ts';
+import type { Wal } from '../../storage/wal/wal-types.ts';
 
 /**
  * Wraps every call into a replica (from timers, peers and the log) and catches its exceptions. A replica must

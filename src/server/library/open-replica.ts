@@ -8,7 +8,7 @@ import { openClusterKeys } from '../security/cluster-secret.ts';
 import { listen } from '../runtime/lifecycle.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { prepareRebuild } from '../members/rebuild.ts';
-import { lockDirectory } from '../../replication/wal/directory-lock.ts';
+import { lockDirectory } from '../../storage/wal/directory-lock.ts';
 import {
   checkGiven,
   checkLogger,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KvraftError } from '../../common/errors.ts';
 import type { ProposeOutcome, Replicator } from '../../replication/replica/replicator.ts';
-import { virtualTime } from '#test/support/replication/store/store.js';
+import { virtualTime } from '#test/support/storage/store/store.js';
 import { decodeCommand } from './command.ts';
 import { Proposer, type ProposalResult } from './proposer.ts';
 import type { Execution } from './replicated-machine.ts';

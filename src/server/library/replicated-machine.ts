@@ -4,7 +4,7 @@ import { KvraftError, messageOf } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { givenBytes } from '../../client/input.ts';
 import type { StateMachine as Replicated } from '../../common/state-machine.ts';
-import { namespaces, type StateKey, type StateStorage } from '../../replication/store/store.ts';
+import { namespaces, type StateKey, type StateStorage } from '../../storage/store/store.ts';
 import { decodeCommand, EXPIRE } from './command.ts';
 import { Executed, type SavedWindow } from './executed.ts';
 import type { Context, StateMachine } from './state-machine.ts';

@@ -17,9 +17,9 @@ import { ConfiguredSource, FIRST_CHECK_MS, REMOVED } from '../members/joiner/con
 import { Joiner, keyOf, type AskPeer } from '../members/joiner/joiner.ts';
 import { historyOf, localOf } from '../members/joiner/local.ts';
 import type { PeerStatus } from '../members/joiner/standing.ts';
-import { openLmdbStore } from '../../replication/store/lmdb-backend.ts';
-import type { DirectoryLock } from '../../replication/wal/directory-lock.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { openLmdbStore } from '../../storage/store/lmdb-backend.ts';
+import type { DirectoryLock } from '../../storage/wal/directory-lock.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import { Guard } from './guard.ts';
 import type { ReplicaConfig } from './options.ts';
 import { Proposer } from './proposer.ts';

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { FailureLog } from '../../common/failure-log.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import { parseConfig, type ClusterConfig } from '../config/config.ts';
 import { plainServers } from '../config/plain-config.ts';
 import { knownAddresses } from '../runtime/open-server.ts';

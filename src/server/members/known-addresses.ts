@@ -3,7 +3,7 @@ import { messageOf } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
 import { isSameEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { ConfiguredAddresses, AddressBook } from '../../replication/replica/members/address-book.ts';
-import { replaceFileOn, type Vfs } from '../../replication/wal/vfs.ts';
+import { replaceFileOn, type Vfs } from '../../storage/wal/vfs.ts';
 
 const FILE = 'places.json';
 

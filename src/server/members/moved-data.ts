@@ -1,8 +1,8 @@
 /** A data directory with this file must not be opened: its data is on the way to or from another one, or has left. The file says where. */
 import { join } from 'node:path';
 import { misconfigured } from '../../common/errors.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
-import { readTextOn } from '../../replication/wal/vfs.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
+import { readTextOn } from '../../storage/wal/vfs.ts';
 
 export const MOVED_FILE = 'moved.txt';
 

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { createFile } from '../../base/replace-file.ts';
 import { generationOf } from '../../replication/raft/types.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import type { RunningServer, UserSource } from '../runtime/setup.ts';
 import { protectedModeText } from '../service/access/protected-mode.ts';
 

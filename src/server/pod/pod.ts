@@ -14,7 +14,7 @@ import { ReasonLog } from '../../base/reason-log.ts';
 import type { Address, ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import type { MemberChange } from '../../replication/replica/members/changes.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import { serverAddress } from '../config/addresses.ts';
 import { askServers, statusesOf } from '../peers/admin-client.ts';
 import { serverDirectory, type ServerConfig } from '../config/config.ts';

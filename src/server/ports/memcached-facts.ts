@@ -1,7 +1,7 @@
 import type { MemcachedFacts } from '../protocols/memcached/memcached-stats.ts';
 import { memcachedVersion } from '../protocols/memcached/wire/memcached-requests.ts';
 import type { Clock } from '../../base/clock.ts';
-import type { Store } from '../../replication/store/store.ts';
+import type { Store } from '../../storage/store/store.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import type { Admission } from '../listeners/admission.ts';
 import type { KvService } from '../service/kv-service.ts';

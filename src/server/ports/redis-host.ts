@@ -3,7 +3,7 @@ import { HELLO_CHANNEL } from '../../api/redis/hello-channel.ts';
 import { poll } from '../../base/retry.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Clock } from '../../base/clock.ts';
-import type { Store } from '../../replication/store/store.ts';
+import type { Store } from '../../storage/store/store.ts';
 import { CHANNEL, type PubSub } from '../../state/redis/pubsub.ts';
 import { stoppingMsMax } from '../listeners/socket-listener.ts';
 import type { RdbFormat, StateDump } from '../service/kv-service.ts';

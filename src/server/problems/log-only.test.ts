@@ -67,6 +67,7 @@ const DIRECTORIES = [
   'operations/image',
   'operations/serve',
   'common',
+  'storage',
   'replication',
   'server',
   'state',

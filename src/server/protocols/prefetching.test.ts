@@ -6,13 +6,13 @@ import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
 import { nodeClock } from '../../base/node-clock.ts';
 import { createPrng } from '../../base/prng.ts';
-import { openLmdbStore } from '../../replication/store/lmdb-backend.ts';
+import { openLmdbStore } from '../../storage/store/lmdb-backend.ts';
 import { encodeCommand } from '../../state/commands.ts';
 import { namespaces } from '../../state/format/namespaces.ts';
 import { NO_ORIGIN } from '../../api/redis/request.ts';
 import { allProtocols, type AllProtocols } from '#test/support/all-protocols.js';
-import { ColdPrefetcher } from '#test/support/replication/store/prefetch.js';
-import { at } from '#test/support/replication/store/store.js';
+import { ColdPrefetcher } from '#test/support/storage/store/prefetch.js';
+import { at } from '#test/support/storage/store/store.js';
 import { set } from '#test/support/state/kv.js';
 import { largeCase } from '#test/support/full.js';
 

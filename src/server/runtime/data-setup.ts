@@ -1,13 +1,13 @@
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Prng } from '../../base/prng.ts';
-import type { Vfs } from '../../replication/wal/vfs.ts';
+import type { Vfs } from '../../storage/wal/vfs.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import type { ReplicaSetup } from '../../replication/replica/open/open-data-directory.ts';
-import { openLmdbStore } from '../../replication/store/lmdb-backend.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { openLmdbStore } from '../../storage/store/lmdb-backend.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import { MigratingMachine } from '../../state/frozen/migrating-machine.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { defaultKvOptions } from '../../state/options.ts';

@@ -7,8 +7,8 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { poll } from '../../base/retry.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { OpenReplica } from '../../replication/replica/open/open-replica.ts';
-import type { Done } from '../../replication/store/backend.ts';
-import type { Store } from '../../replication/store/store.ts';
+import type { Done } from '../../storage/store/backend.ts';
+import type { Store } from '../../storage/store/store.ts';
 import { encodeCommand } from '../../state/commands.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 

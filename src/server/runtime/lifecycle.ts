@@ -1,9 +1,9 @@
 import type { Clock } from '../../base/clock.ts';
 import type { TcpTransport } from '../../replication/net/tcp-transport.ts';
 import type { Transport } from '../../replication/net/transport.ts';
-import type { Store } from '../../replication/store/store.ts';
-import type { DirectoryLock } from '../../replication/wal/directory-lock.ts';
-import type { Wal } from '../../replication/wal/wal-types.ts';
+import type { Store } from '../../storage/store/store.ts';
+import type { DirectoryLock } from '../../storage/wal/directory-lock.ts';
+import type { Wal } from '../../storage/wal/wal-types.ts';
 
 /** How long a stopping leader waits for a successor before it stops anyway. */
 const HAND_OVER_MS_MAX = 1_000;

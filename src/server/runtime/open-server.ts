@@ -4,7 +4,7 @@ import { ExceptionLog } from '../../common/guard.ts';
 import { refuseMovedData } from '../members/moved-data.ts';
 import type { TcpTransportOptions } from '../../replication/net/tcp-transport.ts';
 import { Identity, type IdentitySetup } from '../../replication/replica/members/identity.ts';
-import type { Vfs } from '../../replication/wal/vfs.ts';
+import type { Vfs } from '../../storage/wal/vfs.ts';
 import { monitorAddress, otherServers } from '../config/addresses.ts';
 import { serverDirectory, type ServerConfig } from '../config/config.ts';
 import { peersOf } from '../peers/directory.ts';

@@ -17,7 +17,7 @@ import {
 import type { AddressBook } from '../../replication/replica/members/address-book.ts';
 import { isRaft, openReplica, type OpenReplica } from '../../replication/replica/open/open-replica.ts';
 import { generationOf } from '../../replication/raft/types.ts';
-import type { DirectoryLock } from '../../replication/wal/directory-lock.ts';
+import type { DirectoryLock } from '../../storage/wal/directory-lock.ts';
 import { rpcAddress } from '../config/listeners.ts';
 import { monitorNode } from '../config/monitors.ts';
 import type { ServerConfig } from '../config/config.ts';
@@ -69,7 +69,7 @@ import { AddressProbe } from '../members/address-probe.ts';
 import { ReadSharing } from '../cluster/read-sharing.ts';
 import type { AccessView } from '../../state/access/access.ts';
 import { ClockCheck } from '../status/clock-check.ts';
-import { mappedFileBytesMax } from '../../replication/store/lmdb-map-size.ts';
+import { mappedFileBytesMax } from '../../storage/store/lmdb-map-size.ts';
 import { ProgressMarker } from '../host/progress-mark.ts';
 import { Integrity } from '../integrity/integrity.ts';
 import type { OpenPart } from '../../replication/replica/open/open-data-directory.ts';

@@ -10,7 +10,7 @@ import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { messageOf, misconfigured } from '../../common/errors.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import { parseConfig, serverDirectory, type ClusterConfig, type ConfigContext } from '../config/config.ts';
 import { Variables, type Environment } from '../config/fields.ts';
 import { configFileText, newSecret, saveConfig, SECRET_FILE } from '../config/generated-config.ts';

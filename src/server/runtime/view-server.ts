@@ -14,9 +14,9 @@ import {
   openViewServer,
   type OpenViewServer,
 } from '../../replication/replica/open/view-server.ts';
-import { openLmdbStore } from '../../replication/store/lmdb-backend.ts';
-import { lockDirectory, type DirectoryLock } from '../../replication/wal/directory-lock.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { openLmdbStore } from '../../storage/store/lmdb-backend.ts';
+import { lockDirectory, type DirectoryLock } from '../../storage/wal/directory-lock.ts';
+import { nodeVfs } from '../../storage/wal/node-vfs.ts';
 import { checkConfigWarnings } from '../config/warnings.ts';
 import { monitorDirectory, type ClusterConfig } from '../config/config.ts';
 import { monitorNode, type MonitorConfig } from '../config/monitors.ts';

@@ -2,7 +2,7 @@ import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { PasswordHash } from '../../common/password-hash.ts';
-import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { SavedState, StateKey, StateStorage } from '../../storage/store/store.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { OpStatus } from '../../api/replies.ts';
 import type { StateHash } from '../format/state-hash.ts';

@@ -1,6 +1,6 @@
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { limits } from '../../common/limits.ts';
-import type { StateKey } from '../../replication/store/store.ts';
+import type { StateKey } from '../../storage/store/store.ts';
 import { isUint } from '../../api/fields.ts';
 import { namespaces } from '../format/namespaces.ts';
 import {

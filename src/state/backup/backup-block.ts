@@ -9,7 +9,7 @@
  * Numbers are little-endian.
  */
 import { DATABASES_MAX, DEFAULT_DATABASES } from '../../api/collections/commands.ts';
-import type { StateKey } from '../../replication/store/store.ts';
+import type { StateKey } from '../../storage/store/store.ts';
 import { metadataKey } from '../format/metadata.ts';
 import { namespaces } from '../format/namespaces.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { HeldState } from '../../replication/store/store.ts';
+import type { HeldState } from '../../storage/store/store.ts';
 import { compress, decompress } from './format.ts';
 import { decodeBlock } from './backup-block.ts';
 import { heldAt } from '#test/support/state/backup/backup.js';

@@ -1,6 +1,6 @@
 import { NO_IMPORT, type ImportStatus } from '../../api/redis/import.ts';
 import type { RpcBackup } from '../../api/rpc/rpc-replies.ts';
-import type { HeldState, SavedState } from '../../replication/store/store.ts';
+import type { HeldState, SavedState } from '../../storage/store/store.ts';
 import { accessEntries } from '../access/access.ts';
 import { savedOffsets } from '../cluster/clock.ts';
 import {

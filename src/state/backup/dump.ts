@@ -2,7 +2,7 @@
 import type { RedisKey } from '../../api/collections/commands.ts';
 import { VERSION } from '../../api/redis/rdb/format.ts';
 import type { MemoryAccount } from '../../common/memory-account.ts';
-import type { HeldState } from '../../replication/store/store.ts';
+import type { HeldState } from '../../storage/store/store.ts';
 import {
   collectionField,
   COLLECTION,

@@ -1,7 +1,7 @@
 /** Reads the Redis keys of a held state. All methods must run inside its `read`. */
 import { DEFAULT_DATABASES, redisKeyOf, type RedisKey } from '../../api/collections/commands.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
-import type { HeldState, SavedState } from '../../replication/store/store.ts';
+import type { HeldState, SavedState } from '../../storage/store/store.ts';
 import { savedOffsets } from '../cluster/clock.ts';
 import { collectionType, isPagedString, rawValue } from '../format/records.ts';
 import { StateHash } from '../format/state-hash.ts';

@@ -1,5 +1,5 @@
 /** Scans the keys of a saved state that clients could see. */
-import type { SavedState, StateKey } from '../../replication/store/store.ts';
+import type { SavedState, StateKey } from '../../storage/store/store.ts';
 import { savedOffsets } from '../cluster/clock.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import {

@@ -1,7 +1,7 @@
 import { withNote, type BackupReport, type RestoreOrigin } from '../../api/backup-notes.ts';
 import type { RestorePreparation, RestoreStatus } from '../../api/restore-status.ts';
 import { KvraftError } from '../../common/errors.ts';
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import { limits } from '../../common/limits.ts';
 import { supports } from '../../common/releases.ts';
 import { AWAITING_RESTORE, SETTINGS_KEY, type Access, type AccessSettings } from '../access/access.ts';

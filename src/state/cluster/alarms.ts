@@ -4,7 +4,7 @@ import type { Op } from '../../api/ops.ts';
 import type { OpStatus } from '../../api/replies.ts';
 import { putsOf } from '../../api/transaction.ts';
 import { limits } from '../../common/limits.ts';
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import { MetadataEntry } from '../format/metadata.ts';
 import type { StateHash } from '../format/state-hash.ts';
 

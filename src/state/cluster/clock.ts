@@ -1,5 +1,5 @@
 import type { ClockReading } from '../../common/state-machine.ts';
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import type { History } from '../history/history.ts';
 import type { Moment } from '../history/moment.ts';
 import { NO_OFFSETS, timeBase, type TimeBase, type TimeOffsets } from '../format/records.ts';

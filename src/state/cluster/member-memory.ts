@@ -1,5 +1,5 @@
 import type { MemoryRecord } from '../../common/state-machine.ts';
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import { encodeCommand } from '../commands.ts';
 import { MetadataEntry } from '../format/metadata.ts';
 import type { StateHash } from '../format/state-hash.ts';

@@ -7,7 +7,7 @@ import {
   type SettingChanges,
   type SettingValues,
 } from '../../api/settings.ts';
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import { MemberMemory } from './member-memory.ts';
 import { MetadataEntry, metadataKey } from '../format/metadata.ts';
 import type { StateHash } from '../format/state-hash.ts';

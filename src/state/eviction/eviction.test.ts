@@ -7,7 +7,7 @@ import type { QuotaLimits } from '../../api/access-change.ts';
 import { EVICTION_POLICIES } from '../../api/eviction-policies.ts';
 import { IMPORT } from '../../api/redis/import.ts';
 import { createPrng } from '../../base/prng.ts';
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import type { KvOptions } from '../options.ts';
 import { largeCase, sample } from '#test/support/full.js';
 

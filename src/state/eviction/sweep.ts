@@ -8,7 +8,7 @@
 import type { Usage } from '../../api/access-change.ts';
 import type { EvictionPolicy } from '../../api/eviction-policies.ts';
 import { hashText } from '../../api/redis/encoding.ts';
-import type { RangeOptions, StateKey } from '../../replication/store/store.ts';
+import type { RangeOptions, StateKey } from '../../storage/store/store.ts';
 import { parseExpiryKey } from '../format/expiry.ts';
 import { EXPIRY_NAMESPACES } from '../keys/key-expiry.ts';
 import type { KeySpace } from '../keys/key-space.ts';

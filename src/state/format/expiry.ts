@@ -1,6 +1,6 @@
 import { copyText } from '../../api/redis/encoding.ts';
 import { lowerBound } from '../../base/sorted-keys.ts';
-import type { StateKey, StateStorage, RangeOptions } from '../../replication/store/store.ts';
+import type { StateKey, StateStorage, RangeOptions } from '../../storage/store/store.ts';
 import { parseSortableNumber, sortableNumber } from './binary.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
 

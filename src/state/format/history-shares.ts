@@ -6,7 +6,7 @@ import {
   REDIS_PREFIX,
 } from '../../api/redis/request.ts';
 import type { KeyRange } from '../../api/transaction.ts';
-import type { StateKey } from '../../replication/store/store.ts';
+import type { StateKey } from '../../storage/store/store.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
 
 /** The two logs of the history: `redis` has the entries of Redis keys, and `main` has all others, and those that release 3 wrote. */

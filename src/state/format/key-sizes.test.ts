@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { limits } from '../../common/limits.ts';
-import { assertKey } from '../../replication/store/keys.ts';
+import { assertKey } from '../../storage/store/keys.ts';
 import { keyTooLong } from './key-sizes.ts';
 import { bytes, checkSaved, Client, open, run, set, textOf } from '#test/support/state/kv.js';
 import type { BatchCommand, Op } from '../../api/ops.ts';

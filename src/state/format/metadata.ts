@@ -1,4 +1,4 @@
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import { namespaces } from './namespaces.ts';
 import type { StateHash } from './state-hash.ts';
 

@@ -1,4 +1,4 @@
-import type { RangeOptions, StateKey, namespaces as all } from '../../replication/store/store.ts';
+import type { RangeOptions, StateKey, namespaces as all } from '../../storage/store/store.ts';
 
 /** The namespaces of the key-value state. The compiler checks them against the store's list. */
 export const namespaces: Omit<typeof all, 'store' | 'replica' | 'file'> = {

@@ -31,7 +31,7 @@ import { crc32 } from 'node:zlib';
 import { textOfPart } from '../../base/byte-strings.ts';
 import type { CollectionType } from '../../api/collections/commands.ts';
 import { KvraftError } from '../../common/errors.ts';
-import type { StateKey } from '../../replication/store/store.ts';
+import type { StateKey } from '../../storage/store/store.ts';
 import { fromWords, readUint32, readUint53, writeUint32, writeUint53 } from './binary.ts';
 import { namespaces } from './namespaces.ts';
 import { startOf, wholeOf } from './stand-in.ts';

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import { readUint32 } from './binary.ts';
 import { headerBytes } from './records.ts';
 import { type OpResult, statusCode } from '../../api/replies.ts';

@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { OLDEST_RELEASE, versionFor } from '../../common/releases.ts';
 import type { Outage } from '../../common/state-machine.ts';
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import { KvStateMachine, type ReplayedState } from '../machine/machine.ts';
 import { deleteHeader, hasHeader } from '../saved/state-header.ts';
 import { loadFrozenProgram, needsFrozenProgram, type FrozenMachine } from './program.ts';

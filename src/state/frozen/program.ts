@@ -7,7 +7,7 @@ import { compileFunction } from 'node:vm';
 import { brotliDecompressSync } from 'node:zlib';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { OLDEST_RELEASE } from '../../common/releases.ts';
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import type { KvStateMachine, ReplayedState } from '../machine/machine.ts';
 import { checkState, type StateCheck } from '../saved/check-state.ts';
 import { loadHeader } from '../saved/state-header.ts';

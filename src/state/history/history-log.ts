@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import { bufferOf } from '../../base/buffer-of.ts';
 import type { Layer } from '../../base/merge-layers.ts';
-import type { StateKey } from '../../replication/store/store.ts';
+import type { StateKey } from '../../storage/store/store.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 import type { HistoryCache } from './cache.ts';
 import { CheckedFile } from './checked-file.ts';

@@ -1,7 +1,7 @@
 import { DEFAULT_DATABASES } from '../../api/redis/request.ts';
 import type { ChosenSettings } from '../../api/settings.ts';
 import type { Layer } from '../../base/merge-layers.ts';
-import type { StateKey } from '../../replication/store/store.ts';
+import type { StateKey } from '../../storage/store/store.ts';
 import { MetadataEntry } from '../format/metadata.ts';
 import type { StateHash } from '../format/state-hash.ts';
 import type { ValueStorage } from '../values/value-storage.ts';

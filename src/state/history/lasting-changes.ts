@@ -1,4 +1,4 @@
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import type { Share } from '../format/history-shares.ts';
 import { namespaces } from '../format/namespaces.ts';
 

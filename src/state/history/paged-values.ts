@@ -1,5 +1,5 @@
 import { KvraftError } from '../../common/errors.ts';
-import type { RangeOptions, StateKey } from '../../replication/store/store.ts';
+import type { RangeOptions, StateKey } from '../../storage/store/store.ts';
 import { historyOf, isPagedString, recordVersion, withPages } from '../format/records.ts';
 import { joinPages } from '../pages/string-pages.ts';
 import { wholeOf } from '../format/stand-in.ts';

@@ -5,7 +5,7 @@ import { Redis } from '#test/support/state/redis/redis.js';
 import { rangeOf } from '../../api/transaction.ts';
 import { createPrng } from '../../base/prng.ts';
 import { RELEASE } from '../../common/releases.ts';
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import { namespaces } from '../format/namespaces.ts';
 import { QuietRanges } from './quiet-ranges.ts';
 

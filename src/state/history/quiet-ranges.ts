@@ -1,7 +1,7 @@
 import { copyText } from '../../api/redis/encoding.ts';
 import type { KeyRange } from '../../api/transaction.ts';
 import { commonPrefix, lowerBound } from '../../base/sorted-keys.ts';
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import { namespaces } from '../format/namespaces.ts';
 
 const KEY: StateKey = `${namespaces.machine}quietRanges`;

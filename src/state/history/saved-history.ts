@@ -1,5 +1,5 @@
 import { KvraftError } from '../../common/errors.ts';
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import { namespaces } from '../format/namespaces.ts';
 import { HistoryCache } from './cache.ts';
 import { CheckedFile } from './checked-file.ts';

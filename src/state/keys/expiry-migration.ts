@@ -1,5 +1,5 @@
 import { databaseOf, DEFAULT_DATABASES } from '../../api/redis/request.ts';
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import { parseExpiryKey } from '../format/expiry.ts';
 import type { KeySpace } from './key-space.ts';
 import { changeRecord, timeBase } from '../format/records.ts';

@@ -1,4 +1,4 @@
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import type { ClusterClock } from '../cluster/clock.ts';
 import { namespaces } from '../format/namespaces.ts';
 import { type Due, ExpiryIndex, POSTPONED_BYTES_MAX } from '../format/expiry.ts';

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { limits } from '../../common/limits.ts';
-import type { StateKey } from '../../replication/store/store.ts';
+import type { StateKey } from '../../storage/store/store.ts';
 import { ANY_KEY, NO_KEY, type ChangeType } from '../format/change-event.ts';
 import type { ClusterClock } from '../cluster/clock.ts';
 import { KeyUses } from './key-uses.ts';

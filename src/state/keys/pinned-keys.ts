@@ -1,6 +1,6 @@
 import { KvraftError } from '../../common/errors.ts';
 import { mergeLayers } from '../../base/merge-layers.ts';
-import type { StateKey } from '../../replication/store/store.ts';
+import type { StateKey } from '../../storage/store/store.ts';
 import type { KeyRange } from '../../api/transaction.ts';
 import { MemoryStorage } from '../values/memory-storage.ts';
 import { namespaces } from '../format/namespaces.ts';

@@ -7,7 +7,7 @@ import { bytesOf } from '../../base/byte-strings.ts';
 import { defined } from '../../base/defined.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { SavedState, StateKey, StateStorage } from '../../storage/store/store.ts';
 import {
   decodeAccessChange,
   encodeAccessChange,

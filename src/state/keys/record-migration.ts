@@ -1,4 +1,4 @@
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import { changeRecord, hasHistory, recordKey } from '../format/records.ts';

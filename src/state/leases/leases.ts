@@ -1,7 +1,7 @@
 import { isClientName } from '../../common/client-name.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Outage } from '../../common/state-machine.ts';
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import {
   parseSortableNumber,
   readUint53,

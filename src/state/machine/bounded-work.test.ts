@@ -1,7 +1,7 @@
 /** One log entry must not read an amount of data that grows with the store. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { RangeOptions } from '../../replication/store/store.ts';
+import type { RangeOptions } from '../../storage/store/store.ts';
 import { StateBackup } from '../backup/backup.ts';
 import { heldAt } from '#test/support/state/backup/backup.js';
 import { checkSaved, Client, expire, open, type Opened, run, set } from '#test/support/state/kv.js';

@@ -5,7 +5,7 @@
  * A feed makes the state machine store its pages after each batch, which is slow. It is meant for a replay outside the cluster.
  */
 import { intersectionOf, type KeyRange } from '../../api/transaction.ts';
-import type { StateKey } from '../../replication/store/store.ts';
+import type { StateKey } from '../../storage/store/store.ts';
 import { parseSortableNumber } from '../format/binary.ts';
 import type { TimeOffsets } from '../format/records.ts';
 import { leaseMemberKey } from '../leases/leases.ts';

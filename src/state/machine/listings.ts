@@ -1,4 +1,4 @@
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import { parseSortableNumber } from '../format/binary.ts';
 import {
   decodeLease,

@@ -8,7 +8,7 @@ import { OLDEST_RELEASE, supports } from '../../common/releases.ts';
 import type { AccessView } from '../access/access.ts';
 import type { Alarms } from '../cluster/alarms.ts';
 import type { ClockReading, Outage, StateMachine } from '../../common/state-machine.ts';
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import type { Archived, BackupSchedule } from '../backup/restore.ts';
 import { BulkLoad } from './bulk-load.ts';
 import { ChangeFeed, type ChangeListener } from './change-feed.ts';

@@ -1,4 +1,4 @@
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import type { Access } from '../access/access.ts';
 import type { AtomicRemoval } from '../keys/atomic-removal.ts';
 import type { Restore } from '../backup/restore.ts';

@@ -1,6 +1,6 @@
 /** Creates the parts of the key-value state machine and connects them. */
 import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import { Access } from '../access/access.ts';
 import { rangeOf } from '../../api/transaction.ts';
 import { AtomicRemoval } from '../keys/atomic-removal.ts';

@@ -1,7 +1,7 @@
 import { isKeyOp, type Op } from '../../api/ops.ts';
 import type { RedisRequest, RequestOrigin } from '../../api/redis/request.ts';
 import { onlyKeyOf } from '../../api/transaction.ts';
-import type { Prefetcher } from '../../replication/store/store.ts';
+import type { Prefetcher } from '../../storage/store/store.ts';
 import type { Permissions } from '../access/permissions.ts';
 import { decodeCommand } from '../commands.ts';
 import { collectionId, contentBytes, isPagedString } from '../format/records.ts';

@@ -13,7 +13,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
-import type { RangeOptions, StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { RangeOptions, StateKey, StateStorage } from '../../storage/store/store.ts';
 import { parseSortableNumber, readUint32, sortableNumber, writeUint32 } from '../format/binary.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { collectionId, contentBytes } from '../format/records.ts';

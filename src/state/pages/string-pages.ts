@@ -9,7 +9,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { KvraftError } from '../../common/errors.ts';
-import type { StateKey } from '../../replication/store/store.ts';
+import type { StateKey } from '../../storage/store/store.ts';
 import { readUint32, writeUint32, writeUint53 } from '../format/binary.ts';
 import { COLLECTION, collectionField, collectionId, contentBytes } from '../format/records.ts';
 import { CRC_BYTES, FIRST_STRING_PAGE, pageKey } from './pages.ts';

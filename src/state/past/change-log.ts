@@ -6,7 +6,7 @@
  * version, whose value is the key's new record.
  */
 import { KvraftError } from '../../common/errors.ts';
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import { parseSortableNumber } from '../format/binary.ts';
 import type { ChangeEvent, ChangeType } from '../format/change-event.ts';
 import { entryEnd, HEADER_BYTES, keyAt, keyEnd } from '../format/keyed-entry.ts';

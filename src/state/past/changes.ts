@@ -1,4 +1,4 @@
-import type { StateKey } from '../../replication/store/store.ts';
+import type { StateKey } from '../../storage/store/store.ts';
 import { ANY_KEY, NO_KEY, type Change } from '../format/change-event.ts';
 import { decodeRecord, decodeWithHistory, pagedBytes, type RecordView } from '../format/records.ts';
 import type { KeyRange } from '../../api/transaction.ts';

@@ -1,6 +1,6 @@
 import { invalid, KvraftError } from '../../common/errors.ts';
 import { type Layer, mergeLayers } from '../../base/merge-layers.ts';
-import type { StateKey } from '../../replication/store/store.ts';
+import type { StateKey } from '../../storage/store/store.ts';
 import type { ClusterClock } from '../cluster/clock.ts';
 import { decodeLease, leaseEndOf, leaseKey, type Leases } from '../leases/leases.ts';
 import { namespaces } from '../format/namespaces.ts';

@@ -3,7 +3,7 @@
  * The size of a request does not show that: removing one member can rewrite two pages. New keys and pages do not count, because
  * the reserve limits new data. The leader sets the limit with an expire command, and the counts are replicated behavior.
  */
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import { MetadataEntry } from '../format/metadata.ts';
 import type { StateHash } from '../format/state-hash.ts';
 import { TooManyChanges } from './aborted.ts';

@@ -2,7 +2,7 @@
 import type { Flush } from '../../api/redis/flushes.ts';
 import { bytesOf } from '../../base/byte-strings.ts';
 import { limits } from '../../common/limits.ts';
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import type { AccessView } from '../access/access.ts';
 import type { Permissions } from '../access/permissions.ts';
 import { rangeOf, type KeyRange } from '../../api/transaction.ts';

@@ -8,7 +8,7 @@
 import { encodeNumber, encodeText, Malformed, Reader } from '../../api/redis/encoding.ts';
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import { limits } from '../../common/limits.ts';
-import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { SavedState, StateKey, StateStorage } from '../../storage/store/store.ts';
 import { MetadataEntry, readMetadata } from '../format/metadata.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { StateHash } from '../format/state-hash.ts';

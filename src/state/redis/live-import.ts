@@ -12,7 +12,7 @@ import { OK, RedisError, type Reply } from '../../api/redis/reply.ts';
 import { databasePrefix } from '../../api/redis/request.ts';
 import type { Commands } from '../../api/collections/commands.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import { rangeOf } from '../../api/transaction.ts';
 import type { AtomicRemoval } from '../keys/atomic-removal.ts';
 import type { KeySpace } from '../keys/key-space.ts';

@@ -6,7 +6,7 @@
  */
 import { RedisError } from '../../api/redis/reply.ts';
 import { KvraftError } from '../../common/errors.ts';
-import type { StateKey } from '../../replication/store/store.ts';
+import type { StateKey } from '../../storage/store/store.ts';
 import { collectionId, historyOf, isCollection, recordVersion, unpaged } from '../format/records.ts';
 import { namespaces } from '../format/namespaces.ts';
 import { pageKey } from '../pages/pages.ts';

@@ -9,7 +9,7 @@
  *     <server> 0x20 <topic>     the number of the server's clients that subscribe to the topic
  */
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { StateHash } from '../format/state-hash.ts';
 import { matchesGlob } from '../../base/glob.ts';

@@ -2,7 +2,7 @@
 import { Malformed } from '../../api/redis/encoding.ts';
 import { DEFAULT_SETTINGS } from '../../api/settings.ts';
 import { KvraftError } from '../../common/errors.ts';
-import type { SavedState, StateKey } from '../../replication/store/store.ts';
+import type { SavedState, StateKey } from '../../storage/store/store.ts';
 import { collectionId, collectionType, type CollectionType } from '../format/records.ts';
 import { MemoryStorage } from '../values/memory-storage.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';

@@ -4,7 +4,7 @@
  */
 import type { Flush } from '../../api/redis/flushes.ts';
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
-import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { SavedState, StateKey, StateStorage } from '../../storage/store/store.ts';
 import type { KeyRange } from '../../api/access-change.ts';
 import { rangeOf } from '../../api/transaction.ts';
 import { MetadataEntry } from '../format/metadata.ts';

@@ -1,5 +1,5 @@
 import { KvraftError } from '../../common/errors.ts';
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import { accessEntries } from '../access/access.ts';
 import { ChangeLog } from '../past/change-log.ts';
 import { expiryKey } from '../format/expiry.ts';

@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib';
 import { bytesOf } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { OLDEST_RELEASE } from '../../common/releases.ts';
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import { readUint32, readUint53, writeUint32, writeUint53 } from '../format/binary.ts';
 import type { KeySpaceState } from '../keys/key-space.ts';
 import { noMigration, type MigrationState } from '../keys/record-migration.ts';

@@ -5,7 +5,7 @@
  * A large reply from release 4 is stored in parts. The key of each part after the first ends with the part's number.
  */
 import { KvraftError } from '../../common/errors.ts';
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import { parseSortableNumber, readUint53, sortableNumber, writeUint53 } from '../format/binary.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { decodeResults, encodeResults } from '../../api/replies.ts';

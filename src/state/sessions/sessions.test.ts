@@ -14,7 +14,7 @@ import {
   textOf,
 } from '#test/support/state/kv.js';
 import { encodeResults, type Reply } from '../../api/replies.ts';
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import { defaultKvOptions } from '../options.ts';
 import { StateHash } from '../format/state-hash.ts';
 import { Sessions } from './sessions.ts';

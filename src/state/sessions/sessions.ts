@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { limits } from '../../common/limits.ts';
-import type { StateStorage } from '../../replication/store/store.ts';
+import type { StateStorage } from '../../storage/store/store.ts';
 import type { KvOptions } from '../options.ts';
 import { type Linked, RecencyList } from './recency-list.ts';
 import { failed, fittingReply, type OpResult, resultsBytes, resultsOverhead } from '../../api/replies.ts';

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import { SortedKeys } from '../../base/sorted-keys.ts';
 import { EntryFiles } from '../../common/state-files.ts';
-import type { RangeOptions, StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { RangeOptions, StateKey, StateStorage } from '../../storage/store/store.ts';
 
 /** A `StateStorage` on the heap. */
 export class MemoryStorage implements StateStorage {

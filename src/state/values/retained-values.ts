@@ -1,5 +1,5 @@
 import { KvraftError } from '../../common/errors.ts';
-import type { StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import { readUint53, writeUint53 } from '../format/binary.ts';
 import type { Share } from '../format/history-shares.ts';
 import { namespaces } from '../format/namespaces.ts';

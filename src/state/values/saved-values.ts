@@ -1,5 +1,5 @@
 import { readChunks } from '../../common/state-files.ts';
-import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { SavedState, StateKey, StateStorage } from '../../storage/store/store.ts';
 import { namespaces } from '../format/namespaces.ts';
 import { decodeReference, fileName, isReference, LOCATION_BYTES, verified } from '../format/reference.ts';
 import { StandIn, type ValueReader } from '../format/stand-in.ts';

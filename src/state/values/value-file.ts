@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import type { StateFile, StateFiles } from '../../common/state-files.ts';
-import type { StateKey } from '../../replication/store/store.ts';
+import type { StateKey } from '../../storage/store/store.ts';
 import { type Buffers, EntryLog } from '../format/entry-log.ts';
 import { HEADER_BYTES, entryEnd, keyAt, keyEnd } from '../format/keyed-entry.ts';
 import { damagedFile, fileName, type Reference, verified } from '../format/reference.ts';

@@ -1,6 +1,6 @@
 import { isDamage } from '../../common/damage.ts';
 import type { StateFiles } from '../../common/state-files.ts';
-import type { RangeOptions, StateKey, StateStorage } from '../../replication/store/store.ts';
+import type { RangeOptions, StateKey, StateStorage } from '../../storage/store/store.ts';
 import { Buffers } from '../format/entry-log.ts';
 import type { Share } from '../format/history-shares.ts';
 import { prefixRange } from '../format/namespaces.ts';

@@ -1,7 +1,7 @@
 import { KvraftError } from '../../common/errors.ts';
 import type { Damage } from '../../replication/replica/integrity/damage.ts';
 import type { Verdicts } from '../../replication/replica/integrity/verdicts.ts';
-import { namespaces, type Store } from '../../replication/store/store.ts';
+import { namespaces, type Store } from '../../storage/store/store.ts';
 
 interface Machine {
   readonly open: {

@@ -1,6 +1,6 @@
 import type { Prng } from '../../base/prng.ts';
-import { namespaces } from '../../replication/store/store.ts';
-import { readLog } from '../../replication/wal/recovery.ts';
+import { namespaces } from '../../storage/store/store.ts';
+import { readLog } from '../../storage/wal/recovery.ts';
 import type { ConfState } from '../../replication/raft/types.ts';
 import type { VulnerableCluster } from './membership-faults.ts';
 import type { SimServer } from './sim-server.ts';

@@ -1,5 +1,5 @@
 import type { Prng } from '../../base/prng.ts';
-import type { FileReader } from '../../replication/wal/vfs.ts';
+import type { FileReader } from '../../storage/wal/vfs.ts';
 
 /** The unit in which the disk writes. */
 export const SECTOR_BYTES = 512;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '../../base/prng.ts';
-import type { Vfs, VfsFile } from '../../replication/wal/vfs.ts';
+import type { Vfs, VfsFile } from '../../storage/wal/vfs.ts';
 import { SimDisk, type DiskFaults } from './disk.ts';
 import { Scheduler } from './scheduler.ts';
 

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Prng } from '../../base/prng.ts';
-import { replaceFileOn, type Done, type Vfs, type VfsFile } from '../../replication/wal/vfs.ts';
+import { replaceFileOn, type Done, type Vfs, type VfsFile } from '../../storage/wal/vfs.ts';
 import { DiskFile, SECTOR_BYTES, readerOf, type SectorFate } from './disk-file.ts';
 
 /** The fault settings of a simulated disk. They can be changed at any time. */

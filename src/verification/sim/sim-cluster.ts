@@ -4,7 +4,7 @@ import { ClusterInvariants } from '../invariants/raft-cluster.ts';
 import { members } from '../../replication/raft/confchange/apply.ts';
 import { jointVoteResult } from '../../replication/raft/quorum.ts';
 import { generationOf, NO_MEMBER, type ConfState, type MemberId } from '../../replication/raft/types.ts';
-import type { Position } from '../../replication/store/store.ts';
+import type { Position } from '../../storage/store/store.ts';
 import { DataLoss } from './data-loss.ts';
 import { guarded, SimFailure } from './failure.ts';
 import { MembershipFaults } from './membership-faults.ts';

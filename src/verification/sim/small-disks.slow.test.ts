@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SegmentReserver } from '../../replication/wal/segment-reserver.ts';
+import { SegmentReserver } from '../../storage/wal/segment-reserver.ts';
 import { FileSpace } from '../../state/machine/file-space.ts';
 import { History } from '../../state/history/history.ts';
 import { byTier } from '#test/support/full.js';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { DRAFT, needFor, RELEASE, type ReleaseNeed } from '#dist/common/releases.js';
-import { SLOTS_FILE } from '#dist/replication/wal/hard-state-slots.js';
+import { SLOTS_FILE } from '#dist/storage/wal/hard-state-slots.js';
 import { kvraft, type CommandResult } from '../../support/command.ts';
 
 /** Runs the inspection commands on a data directory whose log and state this build considers damaged. */

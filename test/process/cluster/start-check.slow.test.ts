@@ -7,7 +7,7 @@ import { cannotMount, SmallDisk } from '../../support/small-disk.ts';
 import { silentLogger } from '#dist/base/logger.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import { createPrng } from '#dist/base/prng.js';
-import { openLmdbStore } from '#dist/replication/store/lmdb-backend.js';
+import { openLmdbStore } from '#dist/storage/store/lmdb-backend.js';
 import { resetStarts, verifyAtStart } from '#dist/server/integrity/start-check.js';
 
 const DAMAGED = { code: 'STORE_DAMAGED' };

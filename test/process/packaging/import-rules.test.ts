@@ -17,7 +17,7 @@ const importers = [
 ];
 const refused = [
   'replication/replica/replicator.ts',
-  'replication/store/store.ts',
+  'storage/store/store.ts',
   'state/machine/machine.ts',
   'state/backup/backup.ts',
   'state/history/history.ts',

@@ -11,7 +11,7 @@ import { joinPages } from '#dist/state/pages/string-pages.js';
 import type { OpResult } from '#dist/api/replies.js';
 import { loadSessions, type SavedSession } from '#dist/state/sessions/session-storage.js';
 import { loadHeader } from '#dist/state/saved/state-header.js';
-import type { StateStorage } from '#dist/replication/store/store.js';
+import type { StateStorage } from '#dist/storage/store/store.js';
 import { listed, shown } from './shown.ts';
 
 /** The whole state of the key-value store. Times are log time, unless a record names another time base. */

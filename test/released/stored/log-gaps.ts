@@ -1,10 +1,10 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { decodeSegmentHeader, SEGMENT_HEADER_BYTES } from '#dist/replication/wal/format.js';
-import { nodeVfs } from '#dist/replication/wal/node-vfs.js';
-import { SegmentScan } from '#dist/replication/wal/scan.js';
-import { SegmentBytes } from '#dist/replication/wal/segment-bytes.js';
-import { sequenceOf } from '#dist/replication/wal/segment.js';
+import { decodeSegmentHeader, SEGMENT_HEADER_BYTES } from '#dist/storage/wal/format.js';
+import { nodeVfs } from '#dist/storage/wal/node-vfs.js';
+import { SegmentScan } from '#dist/storage/wal/scan.js';
+import { SegmentBytes } from '#dist/storage/wal/segment-bytes.js';
+import { sequenceOf } from '#dist/storage/wal/segment.js';
 
 /** The indexes of the log entries of server 0 that follow a gap (docs/adr/0077-overlapping-writes.md). */
 export function entriesAfterGaps(root: string): number[] {

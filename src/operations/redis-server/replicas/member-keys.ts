@@ -4,7 +4,7 @@
  */
 import { sha256Of } from '../../../common/password-hash.ts';
 import { makeToken, parseToken, type NewToken } from '../../../common/token.ts';
-import { readTextOn } from '../../../replication/wal/vfs.ts';
+import { readTextOn } from '../../../storage/wal/vfs.ts';
 import type { Invitation } from '../../../server/members/replicaof/messages.ts';
 import { secretsOf, SECRETS_MAX } from '../../../server/security/cluster-secret.ts';
 import type { AccessView } from '../../../state/access/access.ts';

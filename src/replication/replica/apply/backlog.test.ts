@@ -4,7 +4,7 @@ import { lonelyServer } from '#test/support/replication/replica/lonely-server.js
 import { NO_CONF } from '../../raft/config.ts';
 import { encodeConfEntry } from '../../raft/confchange/encoding.ts';
 import type { Entry } from '../../raft/types.ts';
-import type { Vfs } from '../../wal/vfs.ts';
+import type { Vfs } from '../../../storage/wal/vfs.ts';
 import { encodeProposals } from '../log/envelope.ts';
 import { openReplica } from '../open/open-replica.ts';
 import { defaultReplicaOptions } from '../options.ts';

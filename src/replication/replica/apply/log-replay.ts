@@ -1,7 +1,7 @@
 import type { StateMachine } from '../../../common/state-machine.ts';
 import { decodeConfEntry } from '../../raft/confchange/encoding.ts';
 import type { ConfState, Entry } from '../../raft/types.ts';
-import type { Store } from '../../store/store.ts';
+import type { Store } from '../../../storage/store/store.ts';
 import { applyRelease } from '../members/cluster-release.ts';
 import { EntryApplier } from './entry-applier.ts';
 import { AddressBook } from '../members/address-book.ts';

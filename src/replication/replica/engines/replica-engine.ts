@@ -7,8 +7,8 @@ import type { PeerIdentity, PeerMessage, Transport } from '../../net/transport.t
 import type { ServerMessage } from '../../primary-backup/types.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import type { Entry, MemberId, Message } from '../../raft/types.ts';
-import type { Store } from '../../store/store.ts';
-import type { Wal } from '../../wal/wal-types.ts';
+import type { Store } from '../../../storage/store/store.ts';
+import type { Wal } from '../../../storage/wal/wal-types.ts';
 import type { DiskSpace } from '../space/disk-space.ts';
 import type { ClusterRelease } from '../members/cluster-release.ts';
 import type { MembersRecord } from '../log/envelope.ts';

@@ -4,7 +4,7 @@ import type { Logger } from '../../../base/logger.ts';
 import { DEFECTS, type Defect, type FitnessReport, type Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import { serverOf, type MemberId } from '../../raft/types.ts';
-import type { Wal } from '../../wal/wal-types.ts';
+import type { Wal } from '../../../storage/wal/wal-types.ts';
 import type { DiskSpace } from '../space/disk-space.ts';
 import type { Damage } from '../integrity/damage.ts';
 import type { ReplicaOptions } from '../options.ts';

@@ -2,7 +2,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import { serverOf, type MemberId } from '../../raft/types.ts';
-import type { Wal } from '../../wal/wal-types.ts';
+import type { Wal } from '../../../storage/wal/wal-types.ts';
 import type { ReplicaOptions } from '../options.ts';
 import type { Fitness, Impairment } from './fitness.ts';
 import { THROTTLED_PERCENT, type Slowdown } from './vitals.ts';

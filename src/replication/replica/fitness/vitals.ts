@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/clock.ts';
-import type { Wal } from '../../wal/wal-types.ts';
+import type { Wal } from '../../../storage/wal/wal-types.ts';
 import type { ReplicaOptions } from '../options.ts';
 
 /** A lasting slowdown of a server's own machine. A stalled write has exceeded `diskStallMsMax` and twice the previous sync. */

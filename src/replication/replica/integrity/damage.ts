@@ -3,7 +3,7 @@ import { KvraftError } from '../../../common/errors.ts';
 import { FatalRequestError, type FatalRequest } from '../../../common/fatal-request.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
-import type { Store } from '../../store/store.ts';
+import type { Store } from '../../../storage/store/store.ts';
 import { excludes, type Verdict, type Verdicts } from './verdicts.ts';
 
 interface DamageParts {

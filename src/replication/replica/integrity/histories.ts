@@ -3,7 +3,7 @@ import { soleVoter } from '../../raft/confchange/apply.ts';
 import { jointVoteResult } from '../../raft/quorum.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
 import { serverOf } from '../../raft/types.ts';
-import type { Store } from '../../store/store.ts';
+import type { Store } from '../../../storage/store/store.ts';
 import { committedTimeline, contradicts } from '../members/timeline.ts';
 import type { Damage } from './damage.ts';
 

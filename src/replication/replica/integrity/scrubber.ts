@@ -4,8 +4,8 @@ import { messageOf, type KvraftError } from '../../../common/errors.ts';
 import { FailureLog } from '../../../common/failure-log.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { Prng } from '../../../base/prng.ts';
-import type { Store } from '../../store/store.ts';
-import type { Wal } from '../../wal/wal-types.ts';
+import type { Store } from '../../../storage/store/store.ts';
+import type { Wal } from '../../../storage/wal/wal-types.ts';
 import type { Identity } from '../members/identity.ts';
 import type { Damage } from './damage.ts';
 

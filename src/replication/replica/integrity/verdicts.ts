@@ -7,7 +7,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/logger.ts';
 import { FailureLog } from '../../../common/failure-log.ts';
-import type { Vfs } from '../../wal/vfs.ts';
+import type { Vfs } from '../../../storage/wal/vfs.ts';
 
 export const VERDICT_PREFIX = 'distrusted-';
 

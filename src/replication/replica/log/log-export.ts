@@ -14,9 +14,9 @@ import { KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import type { Entry } from '../../raft/types.ts';
-import { LAST_KEY } from '../../store/keys.ts';
-import { SnapshotEncoder } from '../../store/snapshot-format.ts';
-import type { HeldState, Position } from '../../store/store.ts';
+import { LAST_KEY } from '../../../storage/store/keys.ts';
+import { SnapshotEncoder } from '../../../storage/store/snapshot-format.ts';
+import type { HeldState, Position } from '../../../storage/store/store.ts';
 
 const HEADER_BYTES = 21;
 const PAGE_BYTES = 2 * 1024 * 1024;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NO_MEMBER, type Entry, type HardState } from '../../raft/types.ts';
-import type { Store } from '../../store/store.ts';
-import type { Wal, WalBatch } from '../../wal/wal-types.ts';
+import type { Store } from '../../../storage/store/store.ts';
+import type { Wal, WalBatch } from '../../../storage/wal/wal-types.ts';
 import { LogWriter } from './log-writer.ts';
 
 const state = (commitIndex: number): HardState => ({ term: 6, votedFor: NO_MEMBER, commitIndex });

@@ -1,7 +1,7 @@
 import { assert } from '../../../base/assert.ts';
 import type { HardState } from '../../raft/types.ts';
-import type { Store } from '../../store/store.ts';
-import type { Wal, WalBatch } from '../../wal/wal-types.ts';
+import type { Store } from '../../../storage/store/store.ts';
+import type { Wal, WalBatch } from '../../../storage/wal/wal-types.ts';
 
 /** Writes the core's entries and hard state to the log, and reports the log's durable index to the store. */
 export class LogWriter {

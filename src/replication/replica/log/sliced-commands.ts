@@ -1,5 +1,5 @@
 import { allocateLarge } from '../../../common/long-work.ts';
-import { namespaces, type StateKey, type StateStorage } from '../../store/store.ts';
+import { namespaces, type StateKey, type StateStorage } from '../../../storage/store/store.ts';
 import type { MemberId } from '../../raft/types.ts';
 import { decodeEntry, encodeSlice, type Proposal, type Slice } from './envelope.ts';
 

@@ -3,7 +3,7 @@ import { messageOf, type KvraftError } from '../../../common/errors.ts';
 import type { FailureLog } from '../../../common/failure-log.ts';
 import type { LogStorage } from '../../raft/raft-log.ts';
 import type { Entry } from '../../raft/types.ts';
-import type { Wal } from '../../wal/wal-types.ts';
+import type { Wal } from '../../../storage/wal/wal-types.ts';
 
 /** Lets the core read entries back from the log on disk. A failed read is reported, because the core cannot handle an exception. */
 export class StoredLog implements LogStorage {

@@ -1,7 +1,7 @@
 import { isLoopback } from '../../../base/loopback.ts';
 import { isSameEndpoints, type OwnAddress, type ServerEndpoints } from '../../net/server-address.ts';
 import { NO_MEMBER, serverOf, type ConfState, type Entry, type MemberId } from '../../raft/types.ts';
-import { namespaces, type StateStorage } from '../../store/store.ts';
+import { namespaces, type StateStorage } from '../../../storage/store/store.ts';
 import { recordOf, type ServerEntry, type ServersRecord, type WitnessSet } from '../log/envelope.ts';
 import { isLatest, membersOf } from './membership.ts';
 

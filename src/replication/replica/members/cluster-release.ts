@@ -13,7 +13,7 @@ import {
 import type { PeerIdentity, Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import { serverOf, type Entry, type MemberId } from '../../raft/types.ts';
-import { namespaces, type StateStorage, type Store } from '../../store/store.ts';
+import { namespaces, type StateStorage, type Store } from '../../../storage/store/store.ts';
 import { encodeRecord, holdsCommands, releaseNeededBy, type ReleaseRecord } from '../log/envelope.ts';
 import type { Identity } from './identity.ts';
 import type { StateMachine } from '../../../common/state-machine.ts';

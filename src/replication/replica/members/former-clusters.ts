@@ -1,5 +1,5 @@
 /** The ids of the clusters that a recovered cluster replaces. They are replicated, so that every member can report them. */
-import { namespaces, type StateStorage } from '../../store/store.ts';
+import { namespaces, type StateStorage } from '../../../storage/store/store.ts';
 
 const KEY = `${namespaces.replica}former`;
 const IDS_MAX = 16;

@@ -6,7 +6,7 @@ import { after, test } from 'node:test';
 import { createPrng } from '../../../base/prng.ts';
 import { needFor } from '../../../common/releases.ts';
 import { memberId } from '../../raft/types.ts';
-import { nodeVfs } from '../../wal/node-vfs.ts';
+import { nodeVfs } from '../../../storage/wal/node-vfs.ts';
 import { Identity } from './identity.ts';
 
 const root = fs.mkdtempSync(path.join(os.tmpdir(), 'kvraft-identity-'));

@@ -14,7 +14,7 @@ import {
   type ReleaseNeed,
 } from '../../../common/releases.ts';
 import { memberId, type MemberId } from '../../raft/types.ts';
-import { replaceFileOn, type Vfs } from '../../wal/vfs.ts';
+import { replaceFileOn, type Vfs } from '../../../storage/wal/vfs.ts';
 
 /** The replication engine: a Raft group of all servers, or a primary and a backup that a view service appoints. */
 export type EngineName = 'raft' | 'primary-backup';

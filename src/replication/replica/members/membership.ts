@@ -2,7 +2,7 @@ import { KvraftError } from '../../../common/errors.ts';
 import type { ReleaseNeed } from '../../../common/releases.ts';
 import type { ConfState, MemberId } from '../../raft/types.ts';
 import { generationOf, memberId, serverOf } from '../../raft/types.ts';
-import { namespaces, type StateStorage } from '../../store/store.ts';
+import { namespaces, type StateStorage } from '../../../storage/store/store.ts';
 import { isOtherCluster, type PeerIdentity } from '../../net/transport.ts';
 import type { BindRecord, FoundRecord } from '../log/envelope.ts';
 import { parseTimeline, type Timeline } from './timeline.ts';

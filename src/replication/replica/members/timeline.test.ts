@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { needFor, releaseOf } from '../../../common/releases.ts';
-import type { Position, Store } from '../../store/store.ts';
+import type { Position, Store } from '../../../storage/store/store.ts';
 import { LogReplay } from '../apply/log-replay.ts';
 import { encodeRecord } from '../log/envelope.ts';
 import {

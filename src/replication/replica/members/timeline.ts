@@ -5,7 +5,7 @@
 import { supports } from '../../../common/releases.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import type { Entry } from '../../raft/types.ts';
-import { namespaces, type StateStorage, type Store } from '../../store/store.ts';
+import { namespaces, type StateStorage, type Store } from '../../../storage/store/store.ts';
 import { holdsRecord } from '../log/envelope.ts';
 import { releaseOf } from './cluster-release.ts';
 

@@ -9,7 +9,7 @@ import { ViewService } from '../../primary-backup/view-service.ts';
 import type { ViewCommand, ViewState } from '../../primary-backup/view-state.ts';
 import { NO_CONF } from '../../raft/config.ts';
 import { serverOf, type MemberId } from '../../raft/types.ts';
-import { namespaces, type StateStorage } from '../../store/store.ts';
+import { namespaces, type StateStorage } from '../../../storage/store/store.ts';
 import { refusalOf } from '../members/membership.ts';
 import type { PrimaryBackupTimings } from './open-primary-backup.ts';
 import { openReplica, type OpenReplica, type OpenReplicaOptions, type RaftReplica } from './open-replica.ts';

@@ -6,7 +6,7 @@ import type { StateMachine } from '../../../common/state-machine.ts';
 import type { Forward, ForwardRefused, Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import { NO_MEMBER, type MemberId, type ReadState } from '../../raft/types.ts';
-import type { Wal } from '../../wal/wal-types.ts';
+import type { Wal } from '../../../storage/wal/wal-types.ts';
 import { BatchScheduler } from './batch-scheduler.ts';
 import { BEHIND_MS_MAX, behindError, BlockedFollower } from './blocked-follower.ts';
 import { ClockKeeper, type ClockKeeperHooks } from '../time/clock-keeper.ts';

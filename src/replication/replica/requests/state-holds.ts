@@ -1,7 +1,7 @@
 import { assert } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
-import type { Store } from '../../store/store.ts';
+import type { Store } from '../../../storage/store/store.ts';
 import type { DiskSpace } from '../space/disk-space.ts';
 import type { HoldOutcome, Replicator } from '../replicator.ts';
 

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLogger } from '../../../base/logger.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
 import { FailureLog } from '../../../common/failure-log.ts';
-import { StoreUnderTest, type State } from '#test/support/replication/store/lmdb-faults.js';
+import { StoreUnderTest, type State } from '#test/support/storage/store/lmdb-faults.js';
 import { exploreFaults } from '#test/support/verification/fault-injection.js';
 import { encodeConf } from '../members/membership.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';

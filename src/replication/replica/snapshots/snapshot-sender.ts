@@ -1,7 +1,7 @@
 import { messageOf } from '../../../common/errors.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { SnapshotAck, SnapshotChunk } from '../../net/transport.ts';
-import type { StoreSnapshot } from '../../store/store.ts';
+import type { StoreSnapshot } from '../../../storage/store/store.ts';
 
 /**
  * The maximum number of unacknowledged chunks. This bounds the buffered data, so that other messages are not delayed.

@@ -6,7 +6,7 @@ import { RELEASE } from '../../../common/releases.ts';
 import type { SnapshotChunk, Transport } from '../../net/transport.ts';
 import { ManualClock } from '#test/support/replication/net/transport.js';
 import type { ProgressState } from '../../raft/tracker/progress.ts';
-import type { Store } from '../../store/store.ts';
+import type { Store } from '../../../storage/store/store.ts';
 import { encodeConf } from '../members/membership.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotTraffic, type SnapshotNode } from './snapshot-traffic.ts';

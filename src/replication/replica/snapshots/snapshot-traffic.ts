@@ -5,7 +5,7 @@ import type { Logger } from '../../../base/logger.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import { NO_MEMBER, serverOf, type MemberId } from '../../raft/types.ts';
 import type { SnapshotAck, SnapshotChunk, Transport } from '../../net/transport.ts';
-import type { Store, StoreInstall } from '../../store/store.ts';
+import type { Store, StoreInstall } from '../../../storage/store/store.ts';
 import type { ClusterRelease } from '../members/cluster-release.ts';
 import { encodeConf } from '../members/membership.ts';
 import { contradicts, type Timeline } from '../members/timeline.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { diskError } from '../../store/backend.ts';
+import { diskError } from '../../../storage/store/backend.ts';
 import { DiskSpace } from './disk-space.ts';
 
 const fault = (code: string | number, message: string): Error => Object.assign(new Error(message), { code });

@@ -1,6 +1,6 @@
 import type { Logger } from '../../../base/logger.ts';
-import { describeFault, isDiskFull } from '../../store/backend.ts';
-import type { Store } from '../../store/store.ts';
+import { describeFault, isDiskFull } from '../../../storage/store/backend.ts';
+import type { Store } from '../../../storage/store/store.ts';
 
 export interface DiskSpaceParts {
   readonly store: Store;

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/clock.ts';
-import type { Store } from '../../store/store.ts';
+import type { Store } from '../../../storage/store/store.ts';
 
 /**
  * How long a server waits for more space after the last gain: a fixed time, because the history and the database give way once a

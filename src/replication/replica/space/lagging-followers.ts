@@ -1,8 +1,8 @@
 import type { Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import { serverOf, type MemberId } from '../../raft/types.ts';
-import type { Store } from '../../store/store.ts';
-import type { Wal } from '../../wal/wal-types.ts';
+import type { Store } from '../../../storage/store/store.ts';
+import type { Wal } from '../../../storage/wal/wal-types.ts';
 import type { SnapshotTraffic } from '../snapshots/snapshot-traffic.ts';
 import { READER_RESERVE_SHARE } from './space-levels.ts';
 

@@ -1,7 +1,7 @@
 import type { Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import { serverOf } from '../../raft/types.ts';
-import type { Wal } from '../../wal/wal-types.ts';
+import type { Wal } from '../../../storage/wal/wal-types.ts';
 
 /** The lag can grow by this factor until the next announcement. */
 const LAG_GROWTH = 2;

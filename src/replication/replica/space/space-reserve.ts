@@ -5,8 +5,8 @@ import type { SpaceLevel, StateMachine } from '../../../common/state-machine.ts'
 import type { SpaceNotice, Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import { serverOf, type MemberId } from '../../raft/types.ts';
-import type { Store } from '../../store/store.ts';
-import type { Wal } from '../../wal/wal-types.ts';
+import type { Store } from '../../../storage/store/store.ts';
+import type { Wal } from '../../../storage/wal/wal-types.ts';
 import type { DiskSpace } from './disk-space.ts';
 import { Freeing } from './freeing.ts';
 import type { LaggingFollowers } from './lagging-followers.ts';

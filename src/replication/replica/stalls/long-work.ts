@@ -2,7 +2,7 @@ import type { Clock } from '../../../base/clock.ts';
 import type { PeerMessage, Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import type { MemberId } from '../../raft/types.ts';
-import type { Wal } from '../../wal/wal-types.ts';
+import type { Wal } from '../../../storage/wal/wal-types.ts';
 import { ApplyHeartbeats } from './apply-heartbeats.ts';
 import type { MemberView } from '../members/voters.ts';
 import type { ReplicaOptions } from '../options.ts';

@@ -3,7 +3,7 @@ import type { StateMachine } from '../../../common/state-machine.ts';
 import type { LogTimeNotice, Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import type { MemberId } from '../../raft/types.ts';
-import type { Store } from '../../store/store.ts';
+import type { Store } from '../../../storage/store/store.ts';
 import type { Stalls } from '../stalls/stalls.ts';
 
 /**

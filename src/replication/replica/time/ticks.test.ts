@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { virtualTime } from '#test/support/replication/store/store.js';
+import { virtualTime } from '#test/support/storage/store/store.js';
 import { Ticks } from './ticks.ts';
 
 const TICK_MS = 10;

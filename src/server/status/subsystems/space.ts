@@ -5,7 +5,7 @@ import { bytesText } from '../../../common/input/parse-bytes.ts';
 import { RAISE_OPEN_FILES } from '../../../common/process-limits.ts';
 import type { SpaceLevel } from '../../../common/state-machine.ts';
 import type { SpaceRemedy } from '../../../replication/replica/space/space-levels.ts';
-import type { PinnedSpace } from '../../../replication/store/store.ts';
+import type { PinnedSpace } from '../../../storage/store/store.ts';
 import { perCluster, perServer, type Facts } from '../facts.ts';
 import type { ReplicationFields } from '../member-status.ts';
 import type { DiskUse } from '../parts.ts';

@@ -8,7 +8,7 @@
 import { copyText } from '../../../api/redis/encoding.ts';
 import { databasePrefix } from '../../../api/redis/request.ts';
 import { bytesOf, encodeUtf8, textOf } from '../../../base/byte-strings.ts';
-import type { StateStorage } from '../../../replication/store/store.ts';
+import type { StateStorage } from '../../../storage/store/store.ts';
 import type { Permissions } from '../../access/permissions.ts';
 import { namespaces, prefixRange } from '../../format/namespaces.ts';
 import type { StateHash } from '../../format/state-hash.ts';

@@ -3,7 +3,7 @@ import { isServerMessage, type PeerMessage } from '../../../replication/net/tran
 import { PrimaryBackupInvariants } from '../../invariants/primary-backup.ts';
 import type { ViewState } from '../../../replication/primary-backup/view-state.ts';
 import { VIEW_SERVER_IDS_FROM } from '../../../replication/replica/members/view-server-ids.ts';
-import type { Position } from '../../../replication/store/store.ts';
+import type { Position } from '../../../storage/store/store.ts';
 import { describePeerMessage } from '../describe-message.ts';
 import { guarded, SimFailure } from '../failure.ts';
 import type { MachineEvents, OpenParts, SimMachine } from '../machine.ts';

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { createPrng } from '../../../base/prng.ts';
 import { SimDisk, type DiskFaults } from '../disk.ts';
 import { openSimStore } from './backend.ts';
-import { at, bytes, contents, snapshotOf, virtualTime } from '#test/support/replication/store/store.js';
-import type { Position, Store } from '../../../replication/store/store.ts';
+import { at, bytes, contents, snapshotOf, virtualTime } from '#test/support/storage/store/store.js';
+import type { Position, Store } from '../../../storage/store/store.ts';
 
 const DIRECTORY = 'server/state';
 

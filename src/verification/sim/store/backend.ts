@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError, messageOf } from '../../../common/errors.ts';
-import type { Vfs } from '../../../replication/wal/vfs.ts';
+import type { Vfs } from '../../../storage/wal/vfs.ts';
 import {
   diskError,
   type BackendInstall,
@@ -8,27 +8,17 @@ import {
   type BackendWrite,
   type Done,
   type StoreBackend,
-} from '../../../replication/store/backend.ts';
-import { entryRecordBytes, readRecords, writeEntry } from '../../../replication/store/batch-format.ts';
-import { Generation } from '../../../replication/store/generation.ts';
-import { LAST_KEY } from '../../../replication/store/keys.ts';
-import { OverlayStore } from '../../../replication/store/overlay-store.ts';
-import {
-  nextRecord,
-  ZERO_POSITION,
-  type PositionRecord,
-} from '../../../replication/store/position-record.ts';
+} from '../../../storage/store/backend.ts';
+import { entryRecordBytes, readRecords, writeEntry } from '../../../storage/store/batch-format.ts';
+import { Generation } from '../../../storage/store/generation.ts';
+import { LAST_KEY } from '../../../storage/store/keys.ts';
+import { OverlayStore } from '../../../storage/store/overlay-store.ts';
+import { nextRecord, ZERO_POSITION, type PositionRecord } from '../../../storage/store/position-record.ts';
 import type { SimDisk } from '../disk.ts';
 import { SimFile } from './file.ts';
 import { SimDirectory } from './directory.ts';
 import { encodeFrames, recoverFile } from './log.ts';
-import type {
-  Position,
-  RangeOptions,
-  StateKey,
-  Store,
-  StoreOptions,
-} from '../../../replication/store/store.ts';
+import type { Position, RangeOptions, StateKey, Store, StoreOptions } from '../../../storage/store/store.ts';
 
 const REWRITE_BYTES_MIN = 64 * 1024;
 

@@ -1,6 +1,6 @@
 import { KvraftError } from '../../../common/errors.ts';
-import type { Vfs } from '../../../replication/wal/vfs.ts';
-import { parsePointer, POINTER, pointerText } from '../../../replication/store/pointer.ts';
+import type { Vfs } from '../../../storage/wal/vfs.ts';
+import { parsePointer, POINTER, pointerText } from '../../../storage/store/pointer.ts';
 
 /** The directory of the simulated store. A pointer file names the current state file; all others are leftovers. */
 export class SimDirectory {

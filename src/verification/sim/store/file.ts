@@ -1,6 +1,6 @@
 import { assert } from '../../../base/assert.ts';
-import type { VfsFile } from '../../../replication/wal/vfs.ts';
-import type { Done } from '../../../replication/store/backend.ts';
+import type { VfsFile } from '../../../storage/wal/vfs.ts';
+import type { Done } from '../../../storage/store/backend.ts';
 import { bytesOf, encodeFileHeader } from './log.ts';
 
 /** A file of the simulated store, to which batches are appended one at a time. */

@@ -1,12 +1,12 @@
 import { crc32 } from 'node:zlib';
 import { KvraftError } from '../../../common/errors.ts';
-import type { VfsFile } from '../../../replication/wal/vfs.ts';
+import type { VfsFile } from '../../../storage/wal/vfs.ts';
 import {
   decodePosition,
   encodePosition,
   foreignFormat,
   type PositionRecord,
-} from '../../../replication/store/position-record.ts';
+} from '../../../storage/store/position-record.ts';
 
 /*
  * The file format of the simulated store: magic and format (u32 each), then frames. A frame is the payload's

@@ -1,4 +1,4 @@
-import type { HeldState } from '#dist/replication/store/store.js';
+import type { HeldState } from '#dist/storage/store/store.js';
 import type { Opened } from '../kv.ts';
 
 /** Saves the machine and returns its state as held at this log time. */

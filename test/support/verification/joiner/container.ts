@@ -19,7 +19,7 @@ import { translate, type Translation } from '#dist/operations/redis-server/trans
 import { Volume } from '#dist/operations/redis-server/volume.js';
 import { randomHex } from '#dist/replication/replica/members/identity.js';
 import { defaultReplicaOptions } from '#dist/replication/replica/options.js';
-import { readTextOn, type Vfs } from '#dist/replication/wal/vfs.js';
+import { readTextOn, type Vfs } from '#dist/storage/wal/vfs.js';
 import type { Contact, ReplicaConfig, ReplicaNetwork } from '#dist/server/members/replicaof/local-member.js';
 import { askPeerWith } from '#dist/server/peers/admin-client.js';
 import { startServer } from '#dist/server/runtime/start-server.js';

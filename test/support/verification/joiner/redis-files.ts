@@ -1,7 +1,7 @@
 /** Redis's files on a simulated disk. They are one dump, which is a list of writes in JSON. */
 import type { RedisReader } from '#dist/operations/redis-server/redis-reader.js';
 import type { Position } from '#dist/operations/redis-server/replicas/position.js';
-import { readTextOn, type Vfs } from '#dist/replication/wal/vfs.js';
+import { readTextOn, type Vfs } from '#dist/storage/wal/vfs.js';
 
 /** Redis's directory. No real file can have such a path, so code that only observes the machine finds nothing there. */
 export const DIRECTORY = '/dev/null/data';

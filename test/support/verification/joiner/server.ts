@@ -7,7 +7,7 @@ import type { ClusterSecret } from '#dist/replication/net/cluster-secret.js';
 import { MAGIC } from '#dist/replication/net/handshake.js';
 import type { Address, ClusterKeys } from '#dist/replication/net/tcp-sockets.js';
 import { defaultReplicaOptions, type ReplicaOptions } from '#dist/replication/replica/options.js';
-import { readTextOn, type Vfs } from '#dist/replication/wal/vfs.js';
+import { readTextOn, type Vfs } from '#dist/storage/wal/vfs.js';
 import { parseConfig, type ClusterConfig } from '#dist/server/config/config.js';
 import { runningServers } from '#dist/server/integrity/uncaught.js';
 import type { Divert } from '#dist/server/listeners/socket-stream.js';

@@ -2,7 +2,7 @@
 import { REDIS_PREFIX } from '../../../../api/redis/request.ts';
 import type { KeyRange } from '../../../../api/transaction.ts';
 import { redisKeyOf, type Commands, type RedisKey } from '../../../../api/collections/commands.ts';
-import type { StateKey } from '../../../../replication/store/store.ts';
+import type { StateKey } from '../../../../storage/store/store.ts';
 import type { ChangeFeed } from '../../../../state/machine/change-feed.ts';
 import {
   collectionId,

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { textOf } from '../../../../base/byte-strings.ts';
 import { redisKeyOf, type Commands, type RedisKey } from '../../../../api/collections/commands.ts';
-import type { StateKey, StateStorage } from '../../../../replication/store/store.ts';
+import type { StateKey, StateStorage } from '../../../../storage/store/store.ts';
 import {
   collectionId,
   collectionType,

@@ -13,7 +13,7 @@ import type {
   Replicator,
   StateHolder,
 } from '#dist/replication/replica/replicator.js';
-import type { StateStorage } from '#dist/replication/store/store.js';
+import type { StateStorage } from '#dist/storage/store/store.js';
 import { TestService } from '../service.ts';
 import type { Gate } from '#dist/server/service/access/gate.js';
 

@@ -1,7 +1,7 @@
 import { Sessions } from '#dist/state/sessions/sessions.js';
-import { OverlayStore } from '#dist/replication/store/overlay-store.js';
-import { RecordEncoder } from '#dist/replication/wal/format.js';
-import { HardStateSlots } from '#dist/replication/wal/hard-state-slots.js';
+import { OverlayStore } from '#dist/storage/store/overlay-store.js';
+import { RecordEncoder } from '#dist/storage/wal/format.js';
+import { HardStateSlots } from '#dist/storage/wal/hard-state-slots.js';
 import type { HardState } from '#dist/replication/raft/types.js';
 import { NO_MEMBER } from '#dist/replication/raft/types.js';
 import { SimDisk } from '#dist/verification/sim/disk.js';
