@@ -4,9 +4,9 @@ import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { run } from './build.mjs';
-import { runPass, summarize } from './tests/pass.mjs';
+import { runJobs, summarize } from './tests/run.mjs';
 import { passesNamed, prepare, refuse } from './tests/selection.mjs';
-import { SEARCH, soakPasses } from './tests/tiers.mjs';
+import { jobsOf, SEARCH, soakPasses } from './tests/tiers.mjs';
 
 const MINUTES = 60;
 /** The options of `kvraft soak`. Any of them selects only the search. */
@@ -44,7 +44,8 @@ for (const [at, pass] of passes.entries()) {
   const deadlineMs = Date.now() + (endMs - Date.now()) / (passes.length - at);
   do {
     const env = pass.hasFreshSeeds ? { KVRAFT_FIRST_SEED: String(randomInt(10_000, 2 ** 30)) } : pass.env;
-    const outcome = await runPass({ ...pass, env }, rotated(pass), { allowsSkips, deadlineMs });
+    console.log(`\n${pass.name}`, env ?? '');
+    const outcome = await runJobs(jobsOf({ ...pass, env }, rotated(pass)), { allowsSkips, deadlineMs });
     results.push(...outcome.results);
     for (const { name } of outcome.unfinished) console.log(`out of time       ${name}`);
   } while (pass.hasFreshSeeds && Date.now() < deadlineMs);

@@ -3,9 +3,9 @@
 import { join, relative } from 'node:path';
 import { parseArgs } from 'node:util';
 import { affectedBy, changedSince } from './tests/affected.mjs';
-import { estimateOf, lanesOf, record } from './tests/durations.mjs';
+import { record, shardsOf } from './tests/durations.mjs';
 import { cleanCommit, Journal } from './tests/journal.mjs';
-import { runPass, summarize } from './tests/pass.mjs';
+import { estimateOf, runJobs, summarize } from './tests/run.mjs';
 import { passesNamed, prepare, refuse } from './tests/selection.mjs';
 import { FULL_MINUTES_MAX, jobsOf, testFiles, tiers } from './tests/tiers.mjs';
 
@@ -55,37 +55,26 @@ const matching = await prepare(allowsSkips || values.list ? undefined : tier.set
 if (!wanted.some(({ includes }) => matching.some(includes)))
   refuse(`no test file matches ${words.join(' ')}`);
 const files = changes === null ? matching : affectedBy(changes, matching);
-const passes = wanted.filter(({ includes }) => files.some(includes));
-function filesOf(pass) {
-  const lanes = lanesOf(pass, jobsOf(files.filter(pass.includes)), shards);
-  return lanes[shard - 1].jobs.flatMap((job) => job.files);
-}
+const jobs = shardsOf(
+  wanted.flatMap((pass) => jobsOf(pass, files)),
+  shards,
+)[shard - 1];
 
-if (passes.length === 0) console.log(`the changes since ${String(values.since)} affect no test of this tier`);
-else if (values.list)
-  for (const pass of passes) {
-    const listed = filesOf(pass);
-    for (const file of listed) console.log(`${pass.name} ${file}`);
-    console.error(`${pass.name}: ${estimateOf(pass, jobsOf(listed))}`);
-  }
-else {
+if (jobs.length === 0) console.log(`the changes or the shard select no test of this tier`);
+else if (values.list) {
+  for (const job of jobs) for (const file of job.files) console.log(`${job.pass.name} ${file}`);
+  console.error(estimateOf(jobs));
+} else {
   const journal = isReleaseCheck ? new Journal(root, commit) : undefined;
   if (values.restart) journal?.clear();
-  const options = { allowsSkips, journal, isVerbose: words.length > 0 };
-  const byPass = new Map();
-  for (const pass of passes) byPass.set(pass, (await runPass(pass, filesOf(pass), options)).results);
+  const { results } = await runJobs(jobs, { allowsSkips, journal, isVerbose: words.length > 0 });
   // The journal requires an unchanged checkout until the last job has ended.
-  if (values.record)
-    for (const [pass, results] of byPass) record(pass, jobsOf(testFiles().filter(pass.includes)), results);
-  if (!summarize([...byPass.values()].flat())) process.exitCode = 1;
-  if (journal !== undefined) printTimes(journal);
+  if (values.record) for (const pass of wanted) record(pass, jobsOf(pass, testFiles()), results);
+  if (!summarize(results)) process.exitCode = 1;
+  if (journal !== undefined) printTime(journal);
 }
 
-function printTimes({ passSeconds, directory }) {
-  const total = [...passSeconds.values()].reduce((sum, seconds) => sum + seconds, 0);
-  for (const [name, seconds] of [...passSeconds, ['total', total]])
-    console.log(`${(seconds / 60).toFixed(1).padStart(6)} min  ${name}`);
-  if (total > FULL_MINUTES_MAX * 60)
-    console.log(`The run exceeded its budget of ${FULL_MINUTES_MAX} minutes.`);
+function printTime({ seconds, directory }) {
+  console.log(`The run took ${(seconds / 60).toFixed(1)} minutes. Its budget is ${FULL_MINUTES_MAX}.`);
   console.log(`The results are in ${relative(root, directory)}. To discard them, add --restart.`);
 }

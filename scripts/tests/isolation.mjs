@@ -1,10 +1,21 @@
-// Gives a test module its own temporary directory, and afterwards removes its processes, mounts and files.
+// Gives a test module its own temporary directory and priority, and afterwards removes its processes, mounts and files.
 import { spawnSync } from 'node:child_process';
-import { chmodSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statfsSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import {
+  chmodSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statfsSync,
+  writeFileSync,
+} from 'node:fs';
+import { constants, setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 
 const isLinux = process.platform === 'linux';
+const AUTOGROUP = '/proc/self/autogroup';
 const MEMORY = '/dev/shm';
 const MEMORY_BYTES_MIN = 8 * 2 ** 30;
 
@@ -41,6 +52,20 @@ export function temporaryDirectory(isOnDisk) {
   chmodSync(directory, 0o1777);
   process.env.TMPDIR = directory;
   return directory;
+}
+
+/** Gives this process and its children the lowest priority. Linux can schedule each session as a group; see sched(7). */
+export async function lowerPriority() {
+  const lowest = constants.priority.PRIORITY_LOW;
+  setPriority(lowest);
+  while (existsSync(AUTOGROUP))
+    try {
+      return writeFileSync(AUTOGROUP, String(lowest));
+    } catch (error) {
+      // The kernel allows users other than root ten changes a second in all.
+      if (error.code !== 'EAGAIN') throw error;
+      await setTimeout(100);
+    }
 }
 
 /**

@@ -32,19 +32,24 @@ function moduleOf({ name, files }) {
   return module;
 }
 
-/** Runs a job under the conditions of a pass. The caller decides whether a timeout is a failure. */
-export async function runJob(job, pass, { timeoutMs, allowsSkips, onOutput }) {
-  const { node = process.execPath, env = {}, isOnDisk = false, only } = pass;
+/** Runs a job under the conditions of its pass. The caller decides whether a timeout is a failure. */
+export async function runJob(job, { timeoutMs, allowsSkips, onOutput, runDirectory }) {
+  const { node = process.execPath, env = {}, only } = job.pass;
   const startedMs = performance.now();
   const hasGroup = process.platform !== 'win32';
   const supervisor = fork(
     join(import.meta.dirname, 'supervisor.mjs'),
-    [JSON.stringify({ module: moduleOf(job), isOnDisk, timeoutMs, only })],
+    [JSON.stringify({ module: moduleOf(job), needs: job.needs, timeoutMs, only })],
     {
       cwd: root,
       execPath: node,
       execArgv: [],
-      env: { ...process.env, ...env, PATH: [dirname(node), process.env.PATH].join(delimiter) },
+      env: {
+        ...process.env,
+        ...env,
+        KVRAFT_RUN_DIRECTORY: runDirectory,
+        PATH: [dirname(node), process.env.PATH].join(delimiter),
+      },
       detached: hasGroup,
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     },
@@ -76,7 +81,7 @@ export async function runJob(job, pass, { timeoutMs, allowsSkips, onOutput }) {
     problems.push('no test ran');
   const notices = allowsSkips ? missing : [];
   return {
-    ...job,
+    name: job.name,
     passed,
     skipped: skips.length,
     problems,

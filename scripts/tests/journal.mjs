@@ -13,8 +13,8 @@ export const cleanCommit = (root) =>
 export class Journal {
   #root;
   #recordedMs = performance.now();
-  /** The duration of each pass in seconds, over all runs that contributed results. */
-  passSeconds = new Map();
+  /** The duration of all runs that contributed results. */
+  seconds = 0;
 
   constructor(root, commit) {
     this.#root = root;
@@ -26,21 +26,21 @@ export class Journal {
     rmSync(this.directory, { recursive: true, force: true });
   }
 
-  find(pass, job) {
-    const file = `${this.#path(pass, job)}.json`;
+  find(job) {
+    const file = `${this.#path(job)}.json`;
     if (!existsSync(file)) return undefined;
     const result = JSON.parse(readFileSync(file, 'utf8'));
-    this.#count(pass, result.secondsSincePrevious);
+    this.seconds += result.secondsSincePrevious;
     return result;
   }
 
-  add(pass, result, output) {
+  add(job, result, output) {
     if (cleanCommit(this.#root) !== this.commit)
       throw new Error(`the checkout changed during the run; restore commit ${this.commit} to resume`);
     const secondsSincePrevious = Math.round(performance.now() - this.#recordedMs) / 1_000;
     this.#recordedMs = performance.now();
-    this.#count(pass, secondsSincePrevious);
-    const path = this.#path(pass, result);
+    this.seconds += secondsSincePrevious;
+    const path = this.#path(job);
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(`${path}.log`, output);
     writeFileSync(`${path}.new`, JSON.stringify({ ...result, secondsSincePrevious }, null, 2), {
@@ -49,11 +49,7 @@ export class Journal {
     renameSync(`${path}.new`, `${path}.json`);
   }
 
-  #count({ name }, seconds) {
-    this.passSeconds.set(name, (this.passSeconds.get(name) ?? 0) + seconds);
-  }
-
-  #path(pass, job) {
-    return join(this.directory, pass.name, job.name);
+  #path({ pass, name }) {
+    return join(this.directory, pass.name, name);
   }
 }

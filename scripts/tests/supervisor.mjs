@@ -3,12 +3,13 @@
 import { readFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import { run } from 'node:test';
-import { cleanUp, temporaryDirectory } from './isolation.mjs';
+import { cleanUp, lowerPriority, temporaryDirectory } from './isolation.mjs';
 import { format } from './output.mjs';
 
-const { module, isOnDisk, timeoutMs, only } = JSON.parse(process.argv[2]);
+const { module, needs, timeoutMs, only } = JSON.parse(process.argv[2]);
 const result = { passed: 0, failures: [], skips: [], slowTests: [], hasTimedOut: false };
-const directory = temporaryDirectory(isOnDisk);
+const directory = temporaryDirectory(needs.disk > 0);
+if (needs.isBackground) await lowerPriority();
 const stop = new AbortController();
 
 /** The processor time of the child processes that have ended, and of their children; see proc(5). */

@@ -1,6 +1,7 @@
 // Which test files each tier runs, and under which conditions. CONTRIBUTING.md describes the tiers.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
+import { recordedSeconds } from './durations.mjs';
 
 const root = join(import.meta.dirname, '..', '..');
 
@@ -44,6 +45,18 @@ const NEEDS_MACHINE = [
   'dist/test/third-party/redis/replication-operations.slow.test.js',
 ];
 
+/** These depend on how a real file system syncs, caches or allocates, besides the tests of `src/storage/`. */
+const DURABILITY = [
+  'dist/state/values/value-files.slow.test.js',
+  'dist/test/process/cluster/catch-up.slow.test.js',
+  'dist/test/process/cluster/crashes.slow.test.js',
+  'dist/test/process/cluster/large-entries.slow.test.js',
+  'dist/test/process/cluster/restarts.slow.test.js',
+  'dist/test/process/cli/du-and-compact.slow.test.js',
+  'dist/test/third-party/redis/no-lost-job.slow.test.js',
+  'dist/test/third-party/redis/redis-server-data.slow.test.js',
+];
+
 const BACKLOGS = 'dist/test/third-party/redis/backlogs.slow.test.js';
 
 /** In the soak, these files work on a million elements or 200,000 jobs. */
@@ -54,7 +67,13 @@ const PRODUCTION_SIZE = [
 ];
 
 /** Every file that is named above. A test checks that they exist, because a renamed one would silently leave its pass. */
-export const NAMED_FILES = [...SLOW_IN_GATE, ...SLOW_WHEN_DEPLOYED, ...NEEDS_MACHINE, ...PRODUCTION_SIZE];
+export const NAMED_FILES = [
+  ...SLOW_IN_GATE,
+  ...SLOW_WHEN_DEPLOYED,
+  ...NEEDS_MACHINE,
+  ...DURABILITY,
+  ...PRODUCTION_SIZE,
+];
 
 /** These have so many quick tests that their layer would be the last job to finish. */
 const LARGE_AREAS = ['dist/server/protocols/redis', 'dist/server/protocols', 'dist/state/redis'];
@@ -74,6 +93,11 @@ const contains = (file, text) => textOf(file).includes(text);
 /** A test with production's timeouts would fail by chance beside others, which can stall its leader. */
 const runsAlone = (file) => contains(file, 'useProductionTimeouts(') || NEEDS_MACHINE.includes(file);
 
+const testsDurability = (file) => file.startsWith('dist/storage/') || DURABILITY.includes(file);
+const usesDiskInGate = (file) =>
+  isInSmokeTier(file) || SLOW_WHEN_DEPLOYED.includes(file) || testsDurability(file);
+const isInVirtualTime = (file) => /^dist\/verification\/sim\/|simulation\.slow\./.test(file);
+
 const runsWhenDeployed = (file) => isQuick(file) || isInSmokeTier(file) || SLOW_WHEN_DEPLOYED.includes(file);
 
 /** Only real servers have client threads, and opening the data of a release does not depend on them. */
@@ -89,17 +113,29 @@ const shrinksInQuick = (file) => imports(file, ['sample', 'largeCase']);
 const growsInFull = (file) => imports(file, ['full', 'byTier']) || isUpgrade(file);
 const growsInSoak = (file) => imports(file, ['soak', 'byTier']) || isUpgrade(file);
 
-/** Quick unit tests share a process with their area, so its code is loaded and compiled once. Every other file has its own. */
-export function jobsOf(files) {
-  const jobs = new Map();
-  for (const file of files) {
-    const name = (!file.startsWith('dist/test/') && isQuick(file) ? areaOf(file) : file).replace(
+/** What jobs need; see queue.mjs. Tests with real servers often wait, so three of them share two cores. */
+const SHARED = { cores: 2 / 3, disk: 0 };
+const ALONE = { cores: Infinity, disk: 0 };
+const BUSY = { cores: 1, disk: 0 };
+const BACKGROUND = { ...BUSY, isBackground: true };
+
+/**
+ * The jobs that a pass makes of these files. Quick unit tests share a process with their area, so that its code is loaded and
+ * compiled once. Every other file has its own.
+ */
+export function jobsOf(pass, files) {
+  const nameOf = (file) =>
+    (!file.startsWith('dist/test/') && isQuick(file) ? areaOf(file) : file).replace(
       /^dist\/|\.test\.js$/g,
       '',
     );
-    jobs.set(name, [...(jobs.get(name) ?? []), file]);
-  }
-  return [...jobs].map(([name, members]) => ({ name, files: members }));
+  return [...Map.groupBy(files.filter(pass.includes), nameOf)].map(([name, members]) => ({
+    name,
+    pass,
+    files: members,
+    needs: pass.needs(members),
+    seconds: recordedSeconds(pass, name),
+  }));
 }
 
 function imageNode() {
@@ -108,12 +144,21 @@ function imageNode() {
 }
 
 /*
- * A pass runs the files that `includes` accepts, `concurrency` jobs at a time. Its optional fields are `env`, `node`,
- * `isOnDisk`, `only` (a pattern for the names of tests) and `timeoutMinutes` (for each job, by default 15).
+ * A pass runs the files that `includes` accepts, and `needs` returns the needs of a job from its files. Its optional fields
+ * are `env`, `node`, `only` (a pattern for the names of tests) and `timeoutMinutes` (for each job, by default 15).
  */
 
-/** Tests with real servers often wait, so three of them share two cores. Simulations never wait. */
-const CONCURRENCY = { simulations: 2, clusters: 3, timing: 1, upgrades: 1 };
+const KINDS = {
+  simulations: (files) => (files.every(isInVirtualTime) ? BACKGROUND : BUSY),
+  clusters: () => SHARED,
+  timing: () => ALONE,
+  upgrades: () => ALONE,
+};
+
+/** The gate's real servers write little, so three of them share the disk. */
+const inGate = (files) => (files.some(usesDiskInGate) ? { ...SHARED, disk: 1 / 3 } : SHARED);
+
+const aloneOnDisk = () => ({ ...ALONE, disk: 1 });
 
 function kindOf(file) {
   if (!isOutsideSrc(file)) return 'simulations';
@@ -121,28 +166,30 @@ function kindOf(file) {
   return runsAlone(file) ? 'timing' : 'clusters';
 }
 
-/** One pass for each kind of test, so that simulations never take the processors from real servers. */
-const byKind = (accepts, conditions = {}) =>
-  Object.entries(CONCURRENCY).map(([name, concurrency]) => ({
+/** One pass for each kind of test. With `hasDisk`, the tests of durability take turns on the real disk. */
+const byKind = (accepts, { hasDisk = false, ...conditions } = {}) =>
+  Object.entries(KINDS).map(([name, needsOf]) => ({
     name,
-    concurrency,
+    needs: (files) => ({ ...needsOf(files), disk: hasDisk && files.some(testsDurability) ? 1 : 0 }),
     includes: (file) => accepts(file) && kindOf(file) === name,
     ...conditions,
   }));
 
 /** The timeout only ends hangs. On a slow processor, the longest file takes up to half of it. */
-const FULL = { isOnDisk: true, env: { KVRAFT_TEST_FULL: '1' }, timeoutMinutes: 60 };
-const SOAK = { isOnDisk: true, env: { KVRAFT_TEST_SOAK: '1' }, timeoutMinutes: 240 };
+const FULL = { hasDisk: true, env: { KVRAFT_TEST_FULL: '1' }, timeoutMinutes: 60 };
+const SOAK = { hasDisk: true, env: { KVRAFT_TEST_SOAK: '1' }, timeoutMinutes: 240 };
 
-export const FULL_MINUTES_MAX = 90;
+export const FULL_MINUTES_MAX = 75;
 
 /** `setup` is the scope of scripts/setup.mjs that a tier needs. */
 export const tiers = {
   any: { passes: byKind(() => true, { timeoutMinutes: SOAK.timeoutMinutes }) },
-  quick: { passes: [{ name: 'quick', concurrency: 3, includes: isQuick, env: { KVRAFT_TEST_QUICK: '1' } }] },
+  quick: {
+    passes: [{ name: 'quick', needs: () => SHARED, includes: isQuick, env: { KVRAFT_TEST_QUICK: '1' } }],
+  },
   smoke: {
     setup: 'gate',
-    passes: [{ name: 'smoke', concurrency: 3, includes: isInSmokeTier, isOnDisk: true }],
+    passes: [{ name: 'smoke', needs: inGate, includes: isInSmokeTier }],
   },
   long: { setup: 'all', passes: byKind((file) => isSlow(file) || shrinksInQuick(file)) },
   full: {
@@ -150,16 +197,14 @@ export const tiers = {
     passes: [
       {
         name: 'deployed',
-        concurrency: 3,
+        needs: inGate,
         includes: runsWhenDeployed,
-        isOnDisk: true,
         node: imageNode(),
       },
       {
         name: 'client-threads',
-        concurrency: 3,
+        needs: inGate,
         includes: (file) => runsWhenDeployed(file) && servesClients(file),
-        isOnDisk: true,
         node: imageNode(),
         env: { KVRAFT_TEST_CLIENT_THREADS: '2' },
       },
@@ -167,7 +212,7 @@ export const tiers = {
       {
         ...SOAK,
         name: 'production-size',
-        concurrency: 1,
+        needs: aloneOnDisk,
         includes: (file) => file === BACKLOGS,
         only: '^BullMQ (drains|retries)',
         timeoutMinutes: 20,
@@ -181,11 +226,16 @@ export const SEARCH = { name: 'search' };
 
 export const soakPasses = [
   ...byKind((file) => growsInSoak(file) && !PRODUCTION_SIZE.includes(file), SOAK),
-  { name: 'production-size', concurrency: 1, includes: (file) => PRODUCTION_SIZE.includes(file), ...SOAK },
+  {
+    name: 'production-size',
+    needs: aloneOnDisk,
+    includes: (file) => PRODUCTION_SIZE.includes(file),
+    ...SOAK,
+  },
   {
     name: 'fresh-seeds',
     // One of these files runs real servers.
-    concurrency: 1,
+    needs: () => ALONE,
     includes: (file) => isSlow(file) && (contains(file, 'runSeeds(') || contains(file, 'KVRAFT_FIRST_SEED')),
     hasFreshSeeds: true,
   },

@@ -1,12 +1,22 @@
 /** Builds deploy/Dockerfile with buildah. That needs root, but neither a daemon nor a container registry. */
 import { execFile, execFileSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { platforms } from './platforms.ts';
 import { programFile } from './programs.ts';
 import { root } from './root.ts';
 
+const RUN_DIRECTORY = process.env['KVRAFT_RUN_DIRECTORY'];
 const DOCKERFILE = join('deploy', 'Dockerfile');
 /** Large directories that the build context excludes anyway. */
 const GENERATED = ['.git', '.build', 'dist', 'node_modules'];
@@ -39,8 +49,25 @@ export class ImageStore {
   /** On a disk, because the directory for temporary files can be in memory. */
   readonly directory = mkdtempSync('/var/tmp/kvraft-image-');
 
-  /** Builds the image `kvraft`, or another target as `kvraft-<target>`, on a stand-in for its base image. */
+  /**
+   * Builds the image `kvraft`, or another target as `kvraft-<target>`, on a stand-in for its base image. The files of one run of
+   * the test runner build each image only once.
+   */
   async build(target?: 'redis'): Promise<void> {
+    await this.#addBase();
+    const name = target === undefined ? 'kvraft' : `kvraft-${target}`;
+    const saved = RUN_DIRECTORY === undefined ? undefined : join(RUN_DIRECTORY, `${name}.tar`);
+    if (saved !== undefined && existsSync(saved)) {
+      await this.#buildah('pull', `docker-archive:${saved}`);
+      return;
+    }
+    await this.#build(name, DOCKERFILE, this.#privateCheckout(), ...(target ? [`--target=${target}`] : []));
+    if (saved === undefined) return;
+    await this.#buildah('push', name, `docker-archive:${saved}.${process.pid}:localhost/${name}`);
+    renameSync(`${saved}.${process.pid}`, saved);
+  }
+
+  async #addBase(): Promise<void> {
     const base = await this.#buildah('from', 'scratch');
     await this.#buildah('add', base, programFile('debian-bookworm.tar'), '/');
     await this.#buildah('copy', base, imageNode, '/usr/local/bin/node');
@@ -49,9 +76,6 @@ export class ImageStore {
     const path = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
     await this.#buildah('config', '--env', path, base);
     await this.#buildah('commit', '--rm', '--format=docker', base, `docker.io/library/${baseImage}`);
-    const context = this.#privateCheckout();
-    if (target === undefined) await this.#build('kvraft', DOCKERFILE, context);
-    else await this.#build(`kvraft-${target}`, DOCKERFILE, context, `--target=${target}`);
   }
 
   /** Builds another image from the text of its Dockerfile, and the scripts that it copies. */

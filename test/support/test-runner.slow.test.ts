@@ -35,10 +35,11 @@ function project(bodies: Record<string, string>) {
   });
   const start = (pass = {}) => {
     const program = `
-      import { runPass, summarize } from '${script('pass.mjs')}';
+      import { runJobs, summarize } from '${script('run.mjs')}';
+      import { jobsOf } from '${script('tiers.mjs')}';
       import { cleanCommit, Journal } from '${script('journal.mjs')}';
-      const pass = { name: 'sample', concurrency: 1, includes: () => true, ...${JSON.stringify(pass)} };
-      const { results } = await runPass(pass, ${JSON.stringify(files)}, { journal: new Journal('.', cleanCommit('.')) });
+      const pass = { name: 'sample', needs: () => ({ cores: Infinity, disk: 0 }), includes: () => true, ...${JSON.stringify(pass)} };
+      const { results } = await runJobs(jobsOf(pass, ${JSON.stringify(files)}), { journal: new Journal('.', cleanCommit('.')) });
       process.exitCode = summarize(results) ? 0 : 1;`;
     const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
     const runner = spawn(process.execPath, ['--input-type=module', '-e', program], { cwd: repository, env });

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { parse } from 'yaml';
 import { root } from './root.ts';
@@ -9,9 +10,10 @@ import { root } from './root.ts';
 type Pass = { name: string; includes: (file: string) => boolean; env?: object; node?: string };
 
 const script = (name: string) => import(pathToFileURL(join(root, 'scripts', 'tests', name)).href);
-const { NAMED_FILES, soakPasses, testFiles, tiers } = await script('tiers.mjs');
+const { jobsOf, NAMED_FILES, soakPasses, testFiles, tiers } = await script('tiers.mjs');
 const { affectedBy, AREAS } = await script('affected.mjs');
-const { lanesOf, longestFirst } = await script('durations.mjs');
+const { longestFirst, shardsOf } = await script('durations.mjs');
+const { runQueue } = await script('queue.mjs');
 const passes: Pass[] = tiers.full.passes;
 const files: string[] = testFiles();
 
@@ -52,25 +54,49 @@ test('the daily workflow runs every pass of the full tier and of the soak, with 
   const runs: string[] = jobs.tests.strategy.matrix.run.map((run: string) =>
     run.replace(/ --minutes \d+$/, ''),
   );
-  const shardsOf = (name: string) => (name === 'clusters' ? [1, 2, 3].map((n) => ` --shard ${n}/3`) : ['']);
+  const partsOf = (name: string) => (name === 'clusters' ? [1, 2, 3].map((n) => ` --shard ${n}/3`) : ['']);
   assert.deepEqual(runs, [
-    ...passes.flatMap(({ name }) => shardsOf(name).map((shard) => `test:full -- --pass ${name}${shard}`)),
+    ...passes.flatMap(({ name }) => partsOf(name).map((shard) => `test:full -- --pass ${name}${shard}`)),
     ...soakPasses.map(({ name }: Pass) => `soak -- --pass ${name}`),
   ]);
 });
 
+type Job = { pass: Pass; seconds?: number; needs: { cores: number; disk: number; isBackground?: boolean } };
+const fullJobs: Job[] = passes.flatMap((pass) => jobsOf(pass, files));
+const sum = (numbers: number[]): number => numbers.reduce((total, each) => total + each, 0);
+
 test('the longest recorded job starts first, and shards share all jobs evenly', () => {
-  const [pass] = tiers.quick.passes;
-  const { quick } = JSON.parse(readFileSync(join(root, 'scripts', 'tests', 'durations.json'), 'utf8'));
-  const jobs = Object.keys(quick).map((name) => ({ name }));
-  const longest = Math.max(...Object.values<number>(quick));
-  assert.equal(quick[longestFirst(pass, jobs)[0].name], longest);
-  const lanes: { jobs: object[]; seconds: number }[] = lanesOf(pass, jobs, 3);
-  assert.deepEqual(new Set(lanes.flatMap((lane) => lane.jobs)), new Set(jobs));
-  assert.equal(lanes.flatMap((lane) => lane.jobs).length, jobs.length);
-  const seconds = lanes.map((lane) => lane.seconds);
+  const jobs = fullJobs.filter((job) => job.seconds !== undefined);
+  const longest = Math.max(...jobs.map((job) => job.seconds!));
+  assert.equal(longestFirst(jobs)[0].seconds, longest);
+  const shards: Job[][] = shardsOf(jobs, 3);
+  assert.deepEqual(new Set(shards.flat()), new Set(jobs));
+  assert.equal(shards.flat().length, jobs.length);
+  const seconds = shards.map((shard) => sum(shard.map((job) => job.seconds!)));
   assert.ok(Math.max(...seconds) - Math.min(...seconds) <= longest);
 });
+
+for (const cores of [1, 2, 8])
+  test(`the queue runs each job once, within ${cores} cores and one disk`, async () => {
+    const running = new Set<Job>();
+    const started: Job[] = [];
+    let filledIdleTime = 0;
+    const run = async (job: Job): Promise<void> => {
+      started.push(job);
+      running.add(job);
+      const foreground = [...running].filter(({ needs }) => !needs.isBackground);
+      if (foreground.length > 1) assert.ok(sum(foreground.map(({ needs }) => needs.cores)) < cores + 0.01);
+      assert.ok(sum([...running].map(({ needs }) => needs.disk)) < 1.01);
+      assert.ok(running.size - foreground.length <= cores);
+      if (job.needs.isBackground && foreground[0]?.needs.cores === Infinity) filledIdleTime++;
+      for (let turn = 0; turn < (job.seconds ?? 1); turn += 10) await setImmediate();
+      running.delete(job);
+    };
+    await runQueue(longestFirst(fullJobs), cores, run, () => false);
+    assert.deepEqual(new Set(started), new Set(fullJobs));
+    assert.equal(started.length, fullJobs.length);
+    if (cores <= 2) assert.ok(filledIdleTime > 0);
+  });
 
 test("the image's Node.js runs the gate with default settings", () => {
   const onImage = passes.filter(({ node, env }) => node !== undefined && env === undefined);

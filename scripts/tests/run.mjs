@@ -1,8 +1,12 @@
-// Runs the jobs of a pass (scripts/tests/tiers.mjs), and prints their results.
+// Runs jobs (scripts/tests/tiers.mjs), and prints their results.
+import { mkdtempDisposableSync } from 'node:fs';
+import { availableParallelism, tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { longestFirst } from './durations.mjs';
 import { runJob } from './job.mjs';
-import { jobsOf } from './tiers.mjs';
+import { isAlone, runQueue, secondsOfQueue } from './queue.mjs';
 
+const CORES = availableParallelism();
 const SLOWEST_SHOWN = 10;
 
 /** The name of a pass, and the variables that are needed to repeat it. */
@@ -13,44 +17,52 @@ function describe({ name, env = {} }) {
 
 const timed = ({ seconds, name }) => `${seconds.toFixed(1).padStart(8)} s  ${name}`;
 
+/** The expected duration of these jobs, in words. */
+export function estimateOf(jobs) {
+  const minutes = secondsOfQueue(longestFirst(jobs), CORES) / 60;
+  const unknown = jobs.filter((job) => job.seconds === undefined).length;
+  return `about ${minutes.toFixed(1)} min${unknown === 0 ? '' : `, and ${unknown} jobs without a record`}`;
+}
+
 /**
  * Returns the results of the finished jobs, and the jobs that `deadlineMs` has cut off. A job whose result is in the
  * `journal` does not run again, even if it failed: a test that passes only when it is repeated has found a fault.
  */
-export async function runPass(pass, files, { allowsSkips, isVerbose, journal, deadlineMs = Infinity }) {
-  const { concurrency, timeoutMinutes = 15 } = pass;
-  const jobs = longestFirst(pass, jobsOf(files.filter(pass.includes)));
-  const results = jobs.flatMap((job) => journal?.find(pass, job) ?? []);
-  const hasNoResult = (job) => results.every(({ name }) => name !== job.name);
-  const queue = jobs.filter(hasNoResult);
-  console.log(`\n${describe(pass)}: ${queue.length} of ${jobs.length} jobs to run`);
+export async function runJobs(jobs, { allowsSkips, isVerbose, journal, deadlineMs = Infinity }) {
+  const results = new Map();
+  for (const job of jobs) {
+    const result = journal?.find(job);
+    if (result !== undefined) results.set(job, result);
+  }
+  const unfinished = () => jobs.filter((job) => !results.has(job));
+  console.log(`\n${unfinished().length} of ${jobs.length} jobs to run: ${estimateOf(unfinished())}`);
+  const isLive = isVerbose && (jobs.length === 1 || jobs.every(isAlone));
+  using runDirectory = mkdtempDisposableSync(join(tmpdir(), 'kvraft-run-'));
 
   const run = async (job) => {
+    const { timeoutMinutes = 15 } = job.pass;
     let output = '';
-    const isLive = isVerbose && (concurrency === 1 || jobs.length === 1);
     const onOutput = (text) => {
       output += text;
       if (isLive) process.stdout.write(text);
     };
     const timeoutMs = Math.min(timeoutMinutes * 60_000, deadlineMs - Date.now());
     const result = {
-      pass: describe(pass),
-      ...(await runJob(job, pass, { timeoutMs, allowsSkips, onOutput })),
+      passName: job.pass.name,
+      conditions: describe(job.pass),
+      ...(await runJob(job, { timeoutMs, allowsSkips, onOutput, runDirectory: runDirectory.path })),
     };
     if (result.hasTimedOut && timeoutMs === timeoutMinutes * 60_000)
       result.problems.push(`timed out after ${timeoutMinutes} minutes`);
     const hasFailed = result.problems.length > 0;
     if (result.hasTimedOut && !hasFailed) return;
     if (!isLive && (isVerbose || hasFailed)) process.stdout.write(output);
-    console.log(`${hasFailed ? 'FAILED' : 'ok    '}${timed(result)}`);
-    results.push(result);
-    journal?.add(pass, result, output);
+    console.log(`${hasFailed ? 'FAILED' : 'ok    '}${timed(result)} (${job.pass.name})`);
+    results.set(job, result);
+    journal?.add(job, result, output);
   };
-  const work = async () => {
-    while (queue.length > 0 && Date.now() < deadlineMs) await run(queue.shift());
-  };
-  await Promise.all(Array.from({ length: concurrency }, work));
-  return { results, unfinished: jobs.filter(hasNoResult) };
+  await runQueue(longestFirst(unfinished()), CORES, run, () => Date.now() >= deadlineMs);
+  return { results: [...results.values()], unfinished: unfinished() };
 }
 
 /** Prints the summary of a run. Returns whether all jobs have passed. */
@@ -63,9 +75,9 @@ export function summarize(results) {
     for (const each of all.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN))
       console.log(timed(each));
   }
-  for (const { pass, name, notices, problems } of results) {
+  for (const { conditions, name, notices, problems } of results) {
     for (const notice of notices) console.log(notice);
-    if (problems.length > 0) console.log([`FAILED: ${name} (${pass})`, ...problems].join('\n  '));
+    if (problems.length > 0) console.log([`FAILED: ${name} (${conditions})`, ...problems].join('\n  '));
   }
   const sum = (count) => results.reduce((total, result) => total + count(result), 0);
   const cpuSeconds = sum((result) => result.cpuSeconds ?? 0);
