@@ -7,6 +7,10 @@ test('a change that is not applied names the version that it needs, unless it ca
   const grants = { read: [], write: [], manage: [], backup: true } as const;
   const cases: [AccessChange, RegExp][] = [
     [{ action: 'set-settings', settings: { redisRdbVersion: 9 } }, /setting requires version 0\.7\.0/],
+    [
+      { action: 'remove-quota', prefix: 'a/', ifLimits: null },
+      /condition on a quota requires version 0\.7\.0/,
+    ],
     [{ action: 'set-role', role: 'r', grants }, /no administrator/],
     [{ action: 'remove-user', user: 'u' }, /no administrator/],
   ];

@@ -117,7 +117,7 @@ const databasesInUse = (): KvraftError =>
 
 /** An older server does not apply a change that it cannot decode. */
 function notApplied(change: AccessChange): KvraftError {
-  const release = change.action === 'set-settings' ? releaseOfChanges(change.settings) : OLDEST_RELEASE;
+  const release = releaseOfChange(change);
   if (release > OLDEST_RELEASE) return serversTooOld(nameOfNewChange(change), release);
   return invalid(
     'this change would leave no administrator: first give a user the admin role, or another role that can manage all keys',

@@ -115,3 +115,18 @@ test('a PUT to a write-only key succeeds, and does not reveal whether the key ex
   const { status } = await ask('PUT', '/v1/keys/a', { headers, body: 'x' });
   assert.deepEqual([status, store.valueOf('a')], [204, 'x']);
 });
+
+test('at cluster version 6, a condition on a quota gives 501 without Retry-After', async (t) => {
+  const store = new GuardedStore(nodeClock, {}, 6);
+  const { ask } = await start(t, { store });
+  const setQuota = async (): Promise<unknown[]> => {
+    const { status, headers } = await ask('POST', '/v1/access', {
+      headers: { 'content-type': 'application/json', authorization: `Basic ${btoa('ada:secret')}` },
+      body: JSON.stringify({ op: 'set-quota', prefix: 'a/', keys: 1, ifLimits: null }),
+    });
+    return [status, headers.get('retry-after')];
+  };
+  assert.deepEqual(await setQuota(), [501, null]);
+  store.machine.upgrade(7, store.logTimeMs);
+  assert.deepEqual(await setQuota(), [200, null]);
+});
