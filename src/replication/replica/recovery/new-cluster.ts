@@ -70,11 +70,10 @@ export async function prepareState(
   const { store, machine, initial, options } = member;
   const { index, term } = start;
   if (store.position.index >= index) return;
-  // A leader appends a release record only after it has applied the previous one, so all but the last are committed.
-  const upgrades = unappliedChanges(initial).filter((entry) => releaseNeededBy([entry]) !== null);
-  const commitIndex = Math.max(initial.hardState.commitIndex, upgrades.at(-2)?.index ?? 0);
+  const isUpgradedAgain = (releaseNeededBy(unappliedChanges(initial))?.release ?? 0) > OLDEST_RELEASE;
+  const lastUnchangedIndex = Math.min(replaying.skipsFrom, index) - 1;
   // The store saves no state that is ahead of this index.
-  const settledIndex = Math.min(commitIndex, replaying.skipsFrom - 1, index - 1);
+  let settledIndex = Math.min(initial.hardState.commitIndex, lastUnchangedIndex);
   store.setLogDurable(settledIndex);
   const replay = new LogReplay(store, replaying.machine);
   store.beforeFreeze = (bytesMax) => {
@@ -84,12 +83,13 @@ export async function prepareState(
   try {
     for (const entry of unappliedEntries(member)) {
       if (entry.index <= store.position.index || entry.index >= index) continue;
-      if (machine.needsReload === true && (releaseNeededBy([entry])?.release ?? 0) > OLDEST_RELEASE) {
-        const message =
-          'a request from before the last two upgrades cannot be skipped: recover another server, or restore a backup';
-        throw new KvraftError('UNSUPPORTED_VERSION', message);
-      }
       replay.apply(entry);
+      if (machine.needsReload === true && isUpgradedAgain && entry.index > settledIndex) {
+        // The next upgrade needs a checkpoint here. Its leader had applied this entry, which is therefore committed.
+        if (entry.index > lastUnchangedIndex) throw unskippable();
+        settledIndex = entry.index;
+        store.setLogDurable(settledIndex);
+      }
       const needsCheckpoint = store.dirtyBytes > options.dirtyBytesMax || machine.needsReload === true;
       if (!needsCheckpoint || entry.index > settledIndex) continue;
       await written(member, (done) => store.whenDurable(done));
@@ -107,6 +107,12 @@ export async function prepareState(
     throw error;
   }
 }
+
+const unskippable = (): KvraftError =>
+  new KvraftError(
+    'UNSUPPORTED_VERSION',
+    'a request from before the last two upgrades cannot be skipped: recover another server, or restore a backup',
+  );
 
 /** Runs steps 3 to 5. Rejects with `NO_SPACE` if the disk is full. */
 export async function finishRecovery(member: StoppedMember): Promise<void> {
