@@ -273,8 +273,7 @@ const atPeerPort: PeerRow<AdoptionHost, AdoptRequest, AdoptResponse> = {
     clusterId === undefined ? null : { action: 'adopt', target: clusterId, allowed: 'survey' in response },
   async handle(host, request) {
     try {
-      // The users are unknown until then.
-      if (host.service.store.isFrozen) throw migrating();
+      if (host.service.gate.areUsersUnknown) throw migrating();
       const own = host.addressOf(host.serverId);
       if (host.service.gate.access.isOn && own?.secret?.isRequired !== true && own?.tls?.mode !== 'require')
         throw invalid(

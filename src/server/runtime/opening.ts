@@ -3,7 +3,7 @@ import type { FailureLog } from '../../common/failure-log.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import { COMMIT_STALLED } from '../../replication/replica/fitness/health.ts';
 import { AWAITING_RESTORE } from '../../state/access/access.ts';
-import { migrating } from '../../state/frozen/refusal.ts';
+import { MIGRATING } from '../../state/frozen/refusal.ts';
 import type { ClusterConfig } from '../config/config.ts';
 import {
   administratorsIn,
@@ -36,14 +36,12 @@ export class Opening {
     this.#parts = parts;
   }
 
-  /** The users are unknown during a migration, so no client is admitted. */
+  /**
+   * Why the server admits no client without a login, or empty. `MIGRATING` means that the users are unknown: `access` is empty then,
+   * although the cluster may have some. Every decision that depends on the users gets that state from here.
+   */
   get whyClosed(): string {
-    return this.#parts.machine.isFrozen ? migrating().message : this.awaitedUsers;
-  }
-
-  /** Why the server is waiting for its users, or empty. */
-  get awaitedUsers(): string {
-    if (this.#parts.machine.isFrozen) return '';
+    if (this.#parts.machine.isFrozen) return MIGRATING;
     const { isOn } = this.#parts.machine.access;
     const { config, users } = this.#setup;
     if (config.initialUsersFile !== null && !isOn)
@@ -53,6 +51,12 @@ export class Opening {
       if (reason !== '') return reason;
     }
     return '';
+  }
+
+  /** Why the server is waiting for its users to be created, or empty. */
+  get awaitedUsers(): string {
+    const { whyClosed } = this;
+    return whyClosed === MIGRATING ? '' : whyClosed;
   }
 
   get whyNotReady(): string {
@@ -75,7 +79,7 @@ export class Opening {
 
   get isUnused(): boolean {
     const { machine, replica } = this.#parts;
-    if (machine.isFrozen) return false;
+    if (this.whyClosed === MIGRATING) return false;
     return !this.isInUse && machine.version === 0 && replica.node.appliedIndex === replica.node.lastIndex;
   }
 

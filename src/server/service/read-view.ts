@@ -255,9 +255,9 @@ export class ReadView {
 
   /** The users, roles and quotas that the principal is allowed to see, starting after a cursor. */
   accessPage(after: string): AccessPage {
-    const { gate, policy, machine, settings } = this.#source;
+    const { gate, machine, settings } = this.#source;
     // The page lists anonymous clients, and must not count its own reader among them.
-    if (gate.access.isOn || policy.closedDenial(this.#principal) !== null) this.#admit(AUTHENTICATED);
+    if (gate.access.isOn || !this.#principal.isAuthenticated) this.#admit(AUTHENTICATED);
     const page = accessPage(gate, this.#principal, after, Math.floor(this.stampMs));
     const { smallestBytes } = machine.memory;
     return {

@@ -155,7 +155,6 @@ export class Service {
       rates,
       auditor: gate.auditor,
       self: this.self,
-      whyClosed: setup.whyClosed,
       keepsAuthentication: setup.keepsAuthentication,
     });
     const authorizer = new Authorizer(policy, clock, readBarrier);
@@ -330,7 +329,6 @@ export class Service {
       | 'oldestVersionIn'
       | 'revisions'
       | 'keyCount'
-      | 'isFrozen'
       | 'release'
       | 'settings'
       | 'reservedDatabases'

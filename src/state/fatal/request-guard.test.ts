@@ -3,10 +3,13 @@ import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { append, cas, open, register, set, textOf } from '#test/support/state/kv.js';
+import { AccessScript } from '#test/support/state/access/access-script.js';
+import { append, cas, open, register, run, set, textOf } from '#test/support/state/kv.js';
 import type { Op } from '../../api/ops.ts';
 import { CrashRecord } from '../../common/crash-record.ts';
 import { encodeCommand } from '../commands.ts';
+import { MigratingMachine } from '../frozen/migrating-machine.ts';
+import { MemoryStorage } from '../values/memory-storage.ts';
 import { RequestGuard } from './request-guard.ts';
 import { Skipper } from './skipper.ts';
 
@@ -77,3 +80,30 @@ test('the affected writes share a key with a skipped or affected one, or compare
   ];
   assert.deepEqual(skipping(['1:1:2'], log).affected, ['3:1:1', '3:1:2', '4:1:1', '4:1:2']);
 });
+
+for (const release of [5, 7])
+  test(`at cluster version ${release}, the report names the users of skipped and affected requests`, () => {
+    const machine = new MigratingMachine(new MemoryStorage());
+    machine.load();
+    new AccessScript(machine, release).change({
+      action: 'set-user',
+      user: 'ada',
+      roles: ['admin'],
+      password: null,
+    });
+    const { users, version } = machine.replayed.access;
+    const user = users.get('ada')?.id ?? assert.fail('no user');
+    const registered = run(machine, { command: 'register', user }, 0);
+    assert(registered.status === 'registered');
+    const skipper = new Skipper(machine, ['1:1:1'], false);
+    const guard = new RequestGuard(machine, { record: null, triesAgain: false, skipper });
+    for (const [at, op] of [set('a', '1'), append('a', '2')].entries()) {
+      const header = { session: registered.session, number: at + 1, lowest: 1, access: { user, version } };
+      guard.apply(encodeCommand({ command: 'batch', ...header, atomic: false, ops: [op] }), 0, true, at + 1);
+    }
+    const { skipped, affected } = skipper.report;
+    assert.deepEqual(
+      [...skipped, ...affected].map((request) => `${request.position} ${request.user}`),
+      ['1:1:1 ada', '2:1:1 ada'],
+    );
+  });

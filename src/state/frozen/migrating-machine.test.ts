@@ -49,6 +49,10 @@ test('an unused store that has saved its empty state begins at the newest releas
   released.load();
   released.save();
   const [saved, blank] = [open(unused), open()].map(({ machine, storage }) => {
+    assert.deepEqual([machine.isFrozen, machine.stateHash()], [false, released.stateHash()]);
+    machine.save();
+    const { stateHash, savedStateHash } = checkAnyState(storage);
+    assert.equal(stateHash, savedStateHash);
     machine.upgrade(RELEASE, 5);
     new Client(machine, 5).do(6, set('a', '1'));
     machine.save();

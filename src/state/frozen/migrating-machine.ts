@@ -34,42 +34,47 @@ export class MigratingMachine extends KvStateMachine {
   }
 
   override load(): void {
+    this.#frozen = needsFrozenProgram(this.#storage) ? this.#loadFrozen() : null;
+    // An unused store has saved an empty state. It can still begin at any release, like its peers that have saved nothing.
+    if (this.#frozen?.stateHash() === BLANK_HASH) {
+      deleteHeader(this.#storage);
+      this.#frozen = null;
+    }
     this.#isBlank = !hasHeader(this.#storage);
-    this.#frozen = null;
-    if (needsFrozenProgram(this.#storage)) this.#freeze();
-    else super.load();
+    this.#isSaved = false;
+    if (this.#frozen === null) super.load();
   }
 
-  #freeze(): FrozenMachine {
+  #loadFrozen(): FrozenMachine {
     const frozen = new (loadFrozenProgram().KvStateMachine)(...this.#setup);
     frozen.load();
     frozen.onKeyChange = (version, key) => this.onKeyChange(version, key);
+    return frozen;
+  }
+
+  /**
+   * Returns the frozen machine if it has to make the next change, and null otherwise. A blank state is at release 1, unless its first
+   * change is an upgrade beyond the frozen release.
+   */
+  #beginChange(release = OLDEST_RELEASE): FrozenMachine | null {
+    if (this.#isBlank && release <= OLDEST_RELEASE) this.#frozen = this.#loadFrozen();
     this.#isBlank = false;
     this.#isSaved = false;
-    return (this.#frozen = frozen);
+    return this.#frozen;
   }
 
   override apply(bytes: Uint8Array, stampMs: number, beginsEntry = true, index = 0): Reply {
-    // Only a cluster that began at release 1 has commands before its first release record.
-    const frozen = this.#isBlank ? this.#freeze() : this.#frozen;
+    const frozen = this.#beginChange();
     if (frozen === null) return super.apply(bytes, stampMs, beginsEntry, index);
-    this.#isSaved = false;
     frozen.gate = this.gate;
     return frozen.apply(bytes, stampMs, beginsEntry, index);
   }
 
   override upgrade(release: number, stampMs: number): void {
-    // An unused store has saved an empty state, and can still begin at any release, like its blank peers.
-    if (release > OLDEST_RELEASE && this.#frozen?.stateHash() === BLANK_HASH) {
-      deleteHeader(this.#storage);
-      this.load();
-    }
     const wasBlank = this.#isBlank;
-    const frozen = wasBlank && release <= OLDEST_RELEASE ? this.#freeze() : this.#frozen;
-    this.#isBlank = false;
+    const frozen = this.#beginChange(release);
     if (frozen === null) return super.upgrade(release, stampMs);
     assert(release <= OLDEST_RELEASE, 'a migration is complete before the next upgrade');
-    this.#isSaved = false;
     frozen.upgrade(release, stampMs);
     // An empty state has nothing in files, so it needs no checkpoint first.
     if (wasBlank && this.needsReload && this.save()) this.load();
@@ -109,9 +114,8 @@ export class MigratingMachine extends KvStateMachine {
   // What the replica, a recovery and a restore need of the machine that is in charge.
 
   override recover(version: number, stampMs: number): void {
-    const frozen = this.#isBlank ? this.#freeze() : this.#frozen;
+    const frozen = this.#beginChange();
     if (frozen === null) return super.recover(version, stampMs);
-    this.#isSaved = false;
     frozen.recover(version, stampMs);
   }
 

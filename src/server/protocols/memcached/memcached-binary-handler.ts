@@ -98,7 +98,8 @@ export class BinaryHandler implements RequestHandler<BinaryRequest> {
    */
   #sasl(request: BinaryRequest, answer: { readonly value: Uint8Array } | null): void {
     // A server that is about to get its users must not let the client continue without a login.
-    if (this.#gate.isClosed && !this.#gate.access.isOn) return this.#refuse(request, unauthenticated);
+    if (this.#gate.isClosed && !this.#gate.access.isOn)
+      return this.#refuse(request, faultOfError(this.#principal.refusal));
     const credentials = request.kind === 'sasl-auth' ? credentialsOf(request) : null;
     if (!this.#gate.access.isOn || (answer === null && this.#gate.ignores(this.#principal, credentials))) {
       if (credentials !== null) this.#gate.greet(this.#principal, credentials);

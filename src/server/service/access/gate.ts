@@ -22,6 +22,7 @@ import { isOrphan } from './login-tokens.ts';
 import { PasswordVerifier } from './password-verifier.ts';
 import type { Credentials } from '../../../api/wire/credentials.ts';
 import { Principal, tokenOf, unauthenticated, type Login, type PrincipalHost } from './principal.ts';
+import { MIGRATING } from '../../../state/frozen/refusal.ts';
 import { Auditor } from './auditor.ts';
 import type { TokenUses } from './token-uses.ts';
 import type { ProtectedMode } from './protected-mode.ts';
@@ -32,10 +33,7 @@ export interface GateSetup extends Pick<
 > {
   /** Receives the refusals for a limit. Default: none. */
   readonly logger?: Logger;
-  readonly machine: Pick<
-    KvStateMachine,
-    'access' | 'lease' | 'quotas' | 'settings' | 'chosenSettings' | 'isFrozen'
-  >;
+  readonly machine: Pick<KvStateMachine, 'access' | 'lease' | 'quotas' | 'settings' | 'chosenSettings'>;
   readonly clock: Clock;
   readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void): void;
   /** Absent if there is no audit log. */
@@ -89,16 +87,21 @@ export class Gate implements PrincipalHost {
     return this.#setup.machine.access;
   }
 
-  get isMigrating(): boolean {
-    return this.#setup.machine.isFrozen;
-  }
-
   get settings(): object {
     return this.#setup.machine.settings;
   }
 
+  get whyClosed(): string {
+    return this.#setup.whyClosed?.() ?? '';
+  }
+
   get isClosed(): boolean {
-    return (this.#setup.whyClosed?.() ?? '') !== '';
+    return this.whyClosed !== '';
+  }
+
+  /** True during a migration, when an empty `access` does not mean that there are no users. */
+  get areUsersUnknown(): boolean {
+    return this.whyClosed === MIGRATING;
   }
 
   get quotas(): QuotaView {
@@ -171,7 +174,7 @@ export class Gate implements PrincipalHost {
       if (login !== null) return done(null);
       this.#recordFailure(principal, credentials);
       const whyClosed = this.#setup.whyClosed?.(principal.protocol) ?? '';
-      done(principal.isShutOut ? principal.refusal : wrong(credentials, whyClosed));
+      done(principal.isShutOut || this.areUsersUnknown ? principal.refusal : wrong(credentials, whyClosed));
     };
     const accept = (login: Login): void => {
       if (!principal.isAdmittedAs(login)) return done(legacyRefusal(login));

@@ -54,15 +54,13 @@ type Missing = string | { readonly unmatched: string };
 export interface PolicySetup {
   readonly machine: Pick<
     KvStateMachine,
-    'access' | 'quotas' | 'release' | 'settings' | 'lease' | 'leaseKeys' | 'isLoading' | 'isFrozen'
+    'access' | 'quotas' | 'release' | 'settings' | 'lease' | 'leaseKeys' | 'isLoading'
   >;
   readonly rates: RequestRates;
   /** Null without an audit log. */
   readonly auditor: Auditor | null;
   /** The server itself, which is exempt from permissions, rate quotas and auditing. */
   readonly self: Principal;
-  /** Returns a reason to refuse all clients while authentication is disabled, or an empty string. */
-  readonly whyClosed?: (() => string) | undefined;
   /** Refuses to disable authentication, after which the server would be closed. */
   readonly keepsAuthentication?: boolean | undefined;
 }
@@ -87,7 +85,7 @@ export class Policy {
     const { machine, auditor } = this.#setup;
     const isOpen =
       auditor === null && principal.isCounted && !machine.access.isOn && !machine.quotas.limitsRates;
-    return isOpen && this.closedDenial(principal) === null;
+    return isOpen && principal.isAuthenticated;
   }
 
   /**
@@ -141,8 +139,8 @@ export class Policy {
     }
     if (principal === self) return null;
     if (!machine.access.isOn) {
-      const closed = this.closedDenial(principal);
-      if (closed !== null) return closed;
+      // The server may be waiting for its users, or be in protected mode.
+      if (!principal.isAuthenticated) return principal.refusal;
       principal.count();
       return request.type === 'write'
         ? (switchDenial(principal, request.ops) ?? invalidChange(request.ops, machine.access))
@@ -163,19 +161,6 @@ export class Policy {
     if (command !== null) return new DeniedCommand(principal.user, command);
     const missing = missingFor(request, permissions, this.#databases);
     return missing === null ? null : refusalOf(principal.user, missing);
-  }
-
-  /**
-   * Why a client is refused although authentication is disabled: the server waits for it, or is in protected mode. Its owner is exempt,
-   * because it creates the users.
-   */
-  closedDenial(principal: Principal): KvraftError | null {
-    const reason = this.#setup.whyClosed?.() ?? '';
-    if (reason === '') return principal.isShutOut ? principal.refusal : null;
-    if (principal.peer.isOwner === true) return null;
-    return this.#setup.machine.isFrozen
-      ? principal.refusal
-      : unauthenticated(`authentication required: ${reason}`);
   }
 
   /** Whether an operation renews or revokes a lease whose owner cannot be checked. The caller needs a read barrier first. */

@@ -40,8 +40,10 @@ export interface PrincipalHost {
   readonly tokenUses: Pick<TokenUses, 'period' | 'note'>;
   /** True while the server refuses clients, because it waits for authentication to be enabled. */
   readonly isClosed: boolean;
+  /** The reason for `isClosed`, or empty. */
+  readonly whyClosed: string;
   /** True while it is closed for a migration. A client should then retry, and not doubt its credentials. */
-  readonly isMigrating: boolean;
+  readonly areUsersUnknown: boolean;
   /** Null if it is off. */
   readonly protectedMode: ProtectedMode | null;
   /** Returns the login for the name in a certificate, or null if there is no such user. */
@@ -98,7 +100,9 @@ export class Principal {
 
   /** The error for a client that is not authenticated. */
   get refusal(): KvraftError {
-    if (this.#host.isMigrating) return migrating();
+    const { areUsersUnknown, whyClosed, access } = this.#host;
+    if (areUsersUnknown) return migrating();
+    if (whyClosed !== '' && !access.isOn) return unauthenticated(`authentication required: ${whyClosed}`);
     const mode = this.isShutOut ? this.#host.protectedMode : null;
     return mode === null ? authenticationRequired() : new ProtectedModeError(mode.refusal);
   }
