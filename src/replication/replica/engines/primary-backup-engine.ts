@@ -5,8 +5,9 @@ import { describeView } from '../../primary-backup/describe.ts';
 import type { PrimaryBackup } from '../../primary-backup/primary-backup.ts';
 import type { ViewNotice, Ping } from '../../primary-backup/types.ts';
 import { NO_CONF } from '../../raft/config.ts';
-import { serverOf, type MemberId } from '../../raft/types.ts';
+import { serverOf, type Entry, type MemberId } from '../../raft/types.ts';
 import type { Impairment } from '../fitness/fitness.ts';
+import { isBlankLog } from '../members/cluster-release.ts';
 import { refusalOf } from '../members/membership.ts';
 import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import type { Voters } from '../members/voters.ts';
@@ -20,8 +21,8 @@ export interface PrimaryBackupParts extends EngineParts {
   readonly pingIntervalMs: number;
 }
 
-/** The maximum number of entries in a log that still counts as blank. Each view adds one empty entry. */
-const BEGINNINGS_MAX = 10;
+/** Each view starts with an empty entry. Any other entry, including the release record, shows that the cluster has been founded. */
+const hasContent = ({ data }: Entry): boolean => data.length > 0;
 
 /** The primary-backup engine. Every server pings a view service, which appoints the primary and the backup. */
 export class PrimaryBackupEngine implements ReplicaEngine {
@@ -102,7 +103,8 @@ export class PrimaryBackupEngine implements ReplicaEngine {
 
   beginTurn(): void {
     if (this.#pinger.hasChanged) this.#pinger.ping();
-    if (this.node.role === 'leader' && this.#isBlank) this.#loop.release.found(this.members);
+    if (this.node.role === 'leader' && isBlankLog(this.node, hasContent))
+      this.#loop.release.found(this.members);
   }
 
   get heartbeatIntervalMs(): number {
@@ -112,17 +114,6 @@ export class PrimaryBackupEngine implements ReplicaEngine {
   sendHeartbeats(send: (to: MemberId, message: PeerMessage) => void): void {
     for (const message of this.node.applyHeartbeats()) send(message.to, message);
     this.#pinger.ping(send);
-  }
-
-  /**
-   * Whether nothing has been written yet: the log holds only the empty entries with which primaries start their views.
-   */
-  get #isBlank(): boolean {
-    const { firstIndex, lastIndex } = this.node;
-    if (firstIndex > 1 || lastIndex > BEGINNINGS_MAX) return false;
-    for (let index = 1; index <= lastIndex; index++)
-      if (this.node.entries(index, index + 1)[0]?.data.length !== 0) return false;
-    return true;
   }
 
   status(): ReturnType<ReplicaEngine['status']> {

@@ -5,7 +5,13 @@ import type { RawNode } from '../../raft/raw-node.ts';
 import { NO_MEMBER, serverOf, type ConfState, type Entry, type MemberId } from '../../raft/types.ts';
 import { Succession } from '../fitness/succession.ts';
 import { Histories } from '../integrity/histories.ts';
-import { encodeRecord, type BindRecord, type FoundRecord, type MembersRecord } from '../log/envelope.ts';
+import {
+  encodeRecord,
+  holdsCommands,
+  type BindRecord,
+  type FoundRecord,
+  type MembersRecord,
+} from '../log/envelope.ts';
 import type { AddressBook } from '../members/address-book.ts';
 import { AddressRecorder } from '../members/address-recorder.ts';
 import { beginChange, type ChangeAnswer, type MemberChange } from '../members/changes.ts';
@@ -165,7 +171,8 @@ export class RaftEngine implements ReplicaEngine {
       return;
     for (const record of this.#founding.records(node.term, this.#parts.prng)) {
       // The version comes first, so that no leader inherits a cluster without it.
-      if (record.record === 'found' && isBlankLog(node)) this.#loop.release.found(this.members);
+      if (record.record === 'found' && isBlankLog(node, holdsCommands))
+        this.#loop.release.found(this.members);
       this.#append(record);
     }
   }

@@ -19,6 +19,7 @@ import { applyRelease, ClusterRelease, isBlankLog, releaseNeeded } from './clust
 import {
   decodeEntry,
   encodeProposals,
+  holdsCommands,
   encodeRecord,
   releaseNeededBy,
   type ReleaseRecord,
@@ -116,6 +117,7 @@ test('a cluster upgrades once all members have supported a release for the whole
   assert.match(server.release.waiting(MEMBERS), /^server 2 to run kvraft 0\.7\.0 or newer$/);
   server.meet(2, RELEASE);
   assert.equal(server.tick(), undefined, 'the window starts when the last member is upgraded');
+  assert.match(server.release.waiting(MEMBERS), /rollback window \(only to kvraft 0\.6\.0\) in /);
   server.clock.advance(FINISH_MS - 1);
   assert.equal(server.tick(), undefined);
   server.clock.advance(1);
@@ -263,9 +265,14 @@ test('a log with a command can no longer begin at any release', () => {
   });
   const empty = { ...entry(OLDEST), data: new Uint8Array(0) };
   const command = { ...empty, data: encodeProposals([{ origin: 0, boot: 1, id: 1, command: Buffer.of(1) }]) };
-  assert.equal(isBlankLog(logOf(empty, entry(OLDEST))), true);
-  assert.equal(isBlankLog(logOf(empty, command, empty)), false);
-  assert.equal(isBlankLog({ ...logOf(empty), firstIndex: 2 }), false);
+  assert.equal(isBlankLog(logOf(empty, entry(OLDEST)), holdsCommands), true);
+  assert.equal(isBlankLog(logOf(empty, command, empty), holdsCommands), false);
+  assert.equal(isBlankLog({ ...logOf(empty), firstIndex: 2 }, holdsCommands), false);
+  assert.equal(
+    isBlankLog({ ...logOf(empty), lastIndex: 2 }, holdsCommands),
+    false,
+    'an entry is not in memory',
+  );
 });
 
 test('a log needs the newest release that it names, in any order', () => {

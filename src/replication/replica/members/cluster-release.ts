@@ -14,7 +14,7 @@ import type { PeerIdentity, Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import { serverOf, type Entry, type MemberId } from '../../raft/types.ts';
 import { namespaces, type StateStorage, type Store } from '../../../storage/store/store.ts';
-import { encodeRecord, holdsCommands, releaseNeededBy, type ReleaseRecord } from '../log/envelope.ts';
+import { encodeRecord, releaseNeededBy, type ReleaseRecord } from '../log/envelope.ts';
 import type { Identity } from './identity.ts';
 import type { StateMachine } from '../../../common/state-machine.ts';
 
@@ -219,7 +219,7 @@ export class ClusterRelease {
     const elapsedMs = this.#ready.release === this.#known ? clock.monotonicMs() - this.#ready.sinceMs : 0;
     const leftMs = options.finishUpgradeMs - elapsedMs;
     if (leftMs === Infinity) return 'kvraft upgrade --finish';
-    return `kvraft upgrade --finish, or the end of the rollback window in ${aboutText(leftMs)}`;
+    return `kvraft upgrade --finish, or the end of the rollback window (only to kvraft ${versionFor(OLDEST_RELEASE)}) in ${aboutText(leftMs)}`;
   }
 
   #others(members: readonly MemberId[]): MemberId[] {
@@ -241,11 +241,19 @@ export class ClusterRelease {
   }
 }
 
-/** Whether a log that no snapshot precedes has no command yet, so that its cluster can still begin at any release. */
-export function isBlankLog(log: Pick<CoreNode, 'firstIndex' | 'lastIndex' | 'entries'>): boolean {
+/**
+ * Whether a log that no snapshot precedes has no entry with content yet, so that its cluster can still begin at any release. The engine
+ * decides what counts as content.
+ */
+export function isBlankLog(
+  log: Pick<CoreNode, 'firstIndex' | 'lastIndex' | 'entries'>,
+  hasContent: (entry: Entry) => boolean,
+): boolean {
   if (log.firstIndex > 1) return false;
-  for (let index = 1; index <= log.lastIndex; index++)
-    if (log.entries(index, index + 1).some(holdsCommands)) return false;
+  for (let index = 1; index <= log.lastIndex; index++) {
+    const [entry] = log.entries(index, index + 1);
+    if (entry === undefined || hasContent(entry)) return false;
+  }
   return true;
 }
 
