@@ -14,7 +14,7 @@ export interface CommandResult {
 
 /** The lines with which servers and commands correctly report that the machine was slow. */
 const DELAY_NOTICE =
-  /^.*(a log write is taking too long|bootstrapping a new cluster without|is not responding: retrying$).*\n/gm;
+  /^.*(a log write is taking too long|bootstrapping a new cluster without|is not responding: retrying$|^still waiting: ).*\n/gm;
 
 /** Removes the notices that depend on the machine's load from a program's output. */
 export const withoutDelayNotices = (output: string): string => output.replace(DELAY_NOTICE, '');

@@ -5,7 +5,12 @@ import type { ConnectionUsage } from '../../server/listeners/tls-usage.ts';
 import { findProblems, type ProblemCode } from '../../server/problems/problems.ts';
 import type { Members } from '../../server/status/description.ts';
 import { factsOf } from '../../server/status/facts.ts';
-import { assignsVotes, unreachableLeader, type KnownAddress } from '../../server/status/member-status.ts';
+import {
+  assignsVotes,
+  isOutdatedMember,
+  unreachableLeader,
+  type KnownAddress,
+} from '../../server/status/member-status.ts';
 import { describeCurrentTolerance } from '../../server/status/resilience.ts';
 import type { Observation, ServerStatus } from '../../server/status/status.ts';
 import { SEEKING } from '../../server/status/subsystems/replication.ts';
@@ -56,7 +61,9 @@ export function registerStatus(program: Command): void {
     )
     .action(async (options: ServerOptions & { readonly json?: true; readonly wait?: number }) => {
       const settled =
-        options.wait === undefined ? null : await waitUntilSettled(() => observe(options), options.wait);
+        options.wait === undefined
+          ? null
+          : await waitUntilSettled(() => observe(options), options.wait, reportWait);
       const observation = settled ?? (await observe(options));
       const { members } = observation;
       const cluster = { name: nameOf(options), id: factsOf(observation).newest?.clusterId || null };
@@ -89,6 +96,8 @@ export function registerStatus(program: Command): void {
       process.exitCode = hasTimedOut && exitCode === exitCodes.done ? exitCodes.failed : exitCode;
     });
 }
+
+const reportWait = (reason: string): void => console.error(`still waiting: ${reason}`);
 
 async function observe(options: ServerOptions): Promise<Observation & { readonly members: Members }> {
   const admin = await adminClientOf(options);
@@ -166,6 +175,11 @@ function roleOf({ id, role, voters, waiting }: ServerStatus, places: readonly Kn
   return copy === true ? 'copy' : role;
 }
 
+function absenceWord(row: StatusRow | MonitorRow): string {
+  if (isOutdatedMember(row)) return 'outdated';
+  return row.refused ? 'refused' : 'down';
+}
+
 /** Where the leader chooses the voters, the number of servers does not show this. */
 function formatTolerance(observation: Observation): string[] {
   const { newest, servers, engine } = factsOf(observation);
@@ -193,7 +207,7 @@ function formatStatus(rows: readonly StatusRow[], hosts: Hosts): string {
           ]
         : [
             row.id,
-            row.refused ? 'refused' : 'down',
+            absenceWord(row),
             '',
             '',
             '',
@@ -255,7 +269,7 @@ function formatMonitors(rows: readonly MonitorRow[], hosts: Hosts): string[] {
             row.pid,
             hostOf(row, hosts),
           ]
-        : [row.id, row.refused ? 'refused' : 'down', '', '', '', '', '', '', hostOf(row, hosts)],
+        : [row.id, absenceWord(row), '', '', '', '', '', '', hostOf(row, hosts)],
     ),
   ];
   return ['', formatTable(table)];
@@ -272,6 +286,6 @@ function formatTable(rows: readonly (readonly unknown[])[]): string {
 
 /** Colours the role in a table row, so that the leader and any server that is down stand out. */
 const withRole = (line: string): string =>
-  line.replace(/ (?:(leader)|down|refused)\b/, (role, leads) =>
+  line.replace(/ (?:(leader)|down|refused|outdated)\b/, (role, leads) =>
     coloured(process.stdout, leads ? 'green' : 'red', role),
   );

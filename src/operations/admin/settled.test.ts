@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KvraftError } from '../../common/errors.ts';
 import type { Observation } from '../../server/status/status.ts';
-import { serverStatus } from '#test/support/server/problems/observations.js';
+import { cluster, early, serverStatus, unfinished } from '#test/support/server/problems/observations.js';
 import { waitUntilSettled } from './settled.ts';
 
 /** A cluster without problems, in which server 1 has applied the log up to `lastApplied`. */
@@ -47,4 +47,21 @@ test('the wait outlasts a new cluster that has no users yet, but not wrong crede
   const early = rejection('invalid or expired token (waiting for the leader to create the initial users)');
   assert.notEqual(await waitUntilSettled(inTurn(early, observation(1, 1)), 60_000), null);
   await assert.rejects(waitUntilSettled(inTurn(rejection('invalid or expired token')), 60_000), /invalid/);
+});
+
+test('a long wait reports each new reason once', async () => {
+  const reasonsAfter = async (quietMs: number): Promise<string[]> => {
+    const reasons: string[] = [];
+    const blocked = cluster(unfinished, unfinished, early);
+    const outage = new KvraftError('UNREACHABLE', 'no server responded', { retryable: true });
+    const observe = inTurn(outage, blocked, blocked, observation(1, 1));
+    await waitUntilSettled(observe, 60_000, (reason) => reasons.push(reason), quietMs);
+    return reasons;
+  };
+  const [atOnce, never] = await Promise.all([reasonsAfter(0), reasonsAfter(Infinity)]);
+  assert.match(
+    atOnce.join('\n'),
+    /^no server responded\nno client is served by server 2.*; next: .*--finish.*$/,
+  );
+  assert.deepEqual(never, []);
 });

@@ -1,5 +1,5 @@
 /** Decides when `kvraft status --wait` is over. */
-import { KvraftError } from '../../common/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import { voterCount } from '../../replication/replica/members/vote-policy.ts';
 import { findProblems, type ProblemCode } from '../../server/problems/problems.ts';
 import { factsOf } from '../../server/status/facts.ts';
@@ -8,10 +8,13 @@ import { poll } from '../../base/retry.ts';
 import { isOfClosedServer } from './refusals.ts';
 
 const POLL_MS = 500;
+/** A usual restart takes less time than this, and needs no explanation. */
+const QUIET_MS = 5_000;
 
 /** The problems that `--wait` waits for, because it is not safe to stop a server while they last. */
 const UNSETTLED: ReadonlySet<string> = new Set<ProblemCode>([
   'connection-refused',
+  'upgrade-blocked',
   'server-down',
   'monitor-down',
   'monitor-excluded',
@@ -39,33 +42,65 @@ function hasLearner(observation: Observation): boolean {
   );
 }
 
-const isSettled = (observation: Observation): boolean =>
-  !hasLearner(observation) &&
-  findProblems(observation).every(({ code, severity }) => severity !== 'critical' && !UNSETTLED.has(code));
+/** One thing that the wait is for. Its `kind` stays the same while the numbers in its text change. */
+interface Obstacle {
+  readonly kind: string;
+  readonly text: string;
+}
+
+const plainObstacle = (text: string): Obstacle => ({ kind: text, text });
+
+/** The most severe reason why a cluster is not settled, or null. */
+function obstacleIn(observation: Observation): Obstacle | null {
+  const problem = findProblems(observation).find(
+    ({ code, severity }) => severity === 'critical' || UNSETTLED.has(code),
+  );
+  if (problem === undefined)
+    return hasLearner(observation) ? plainObstacle('a server has yet to get its vote') : null;
+  const { code, servers, summary, nextStep } = problem;
+  return { kind: `${code} ${servers.join()}`, text: `${summary}; next: ${nextStep}` };
+}
 
 const isTemporary = (error: unknown): boolean =>
   error instanceof KvraftError && (error.retryable || isOfClosedServer(error));
 
 /**
  * Returns an observation of a settled cluster, or null after the timeout. A lag takes seconds to become a problem, so each member
- * must also have applied what was committed when the cluster first looked settled.
+ * must also have applied what was committed when the cluster first looked settled. After `quietMs`, `onWaiting` gets each new reason
+ * for the wait.
  */
 export async function waitUntilSettled<Observed extends Observation>(
   observe: () => Promise<Observed>,
   timeoutMs: number,
+  onWaiting: (reason: string) => void = () => undefined,
+  quietMs = QUIET_MS,
 ): Promise<Observed | null> {
+  const reportsFromMs = performance.now() + quietMs;
   let goal: number | null = null;
+  let reported = '';
+  const waitFor = ({ kind, text }: Obstacle): false => {
+    if (kind === reported || performance.now() < reportsFromMs) return false;
+    reported = kind;
+    onWaiting(text);
+    return false;
+  };
+  const startOver = (obstacle: Obstacle): false => {
+    goal = null;
+    return waitFor(obstacle);
+  };
   const check = async (): Promise<Observed | false> => {
-    const observation = await observe().catch((error: unknown) => {
-      if (isTemporary(error)) return null;
-      throw error;
-    });
-    if (observation === null || !isSettled(observation)) {
-      goal = null;
-      return false;
+    let observation: Observed;
+    try {
+      observation = await observe();
+    } catch (error) {
+      if (!isTemporary(error)) throw error;
+      return startOver(plainObstacle(messageOf(error)));
     }
+    const obstacle = obstacleIn(observation);
+    if (obstacle !== null) return startOver(obstacle);
     goal ??= factsOf(observation).newest?.commitIndex ?? 0;
-    return lowestApplied(observation) >= goal && observation;
+    if (lowestApplied(observation) >= goal) return observation;
+    return waitFor(plainObstacle(`a server has yet to apply the log up to index ${goal}`));
   };
   return (await poll(check, { delayMs: POLL_MS, timeoutMs })) ?? null;
 }

@@ -2,11 +2,19 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RELEASE, versionFor } from '../../common/releases.ts';
 import { programVersion } from '../../common/program-version.ts';
+import { silentReporter } from '../../common/reporter.ts';
 import { statusRow } from '../../server/peers/admin-client.ts';
 import type { Observation } from '../../server/status/status.ts';
-import { cluster, primaryBackup } from '#test/support/server/problems/observations.js';
+import { cluster, early, primaryBackup, unfinished } from '#test/support/server/problems/observations.js';
+import type { AdminClient } from './admin-client.ts';
 import type { StatusRow } from './status-rows.ts';
-import { closingPorts, outdatedLeader, upgradeBlockers, type UpgradeContext } from './upgrade.ts';
+import {
+  closingPorts,
+  finishUpgrade,
+  outdatedLeader,
+  upgradeBlockers,
+  type UpgradeContext,
+} from './upgrade.ts';
 
 const running = (...programs: readonly string[]): StatusRow[] =>
   programs.map((program, id) => ({ id, up: true, program }) as StatusRow);
@@ -49,6 +57,33 @@ test("a leader's cluster version below 6 blocks an upgrade, but that of an empty
   assert.match(blockers(cluster({ release: 5 }, { release: 5 })), remedy);
   assert.match(blockers(primaryBackup([{}], { role: 'leader', release: 5 })), remedy);
   assert.equal(blockers(cluster({ release: 6 }, { release: 1 })), '');
+});
+
+/** Runs `upgrade --finish` against leaders of 0.6.0. Returns its requests and its output. */
+async function finish({ servers, monitors }: Observation, isDryRun = false): Promise<string> {
+  const lines: string[] = [];
+  const print = (line: string): void => void lines.push(line);
+  const admin = {
+    status: async () => ({ rows: servers, monitors }),
+    async ask(_: string, { ofMonitors }: { ofMonitors: boolean }) {
+      print(ofMonitors ? 'asks the monitors' : 'asks the servers');
+      return { leads: true, release: 6, waiting: '' };
+    },
+  } as unknown as AdminClient;
+  await finishUpgrade(admin, { isDryRun, reporter: { ...silentReporter, info: print, warn: print } });
+  return lines.join('\n');
+}
+
+test('below cluster version 6, --finish completes only the upgrade to 0.6.0', async () => {
+  const finished =
+    /^asks the servers\nthe cluster version is 6: the upgrade to kvraft 0\.6\.0 is finished\nnext: .*$/;
+  assert.match(await finish(cluster(unfinished, early)), finished);
+  assert.match(await finish(cluster(unfinished, early), true), /^would raise the cluster version to 6, .*$/);
+  // Monitors that already run this version keep their rollback.
+  assert.match(await finish(primaryBackup([unfinished, early], { release: 6 })), finished);
+  await assert.rejects(finish(cluster({ program: '0.6.0', release: 6 }, { release: 6 })), {
+    message: /still 6: waiting for its leader/,
+  });
 });
 
 const openPorts = [

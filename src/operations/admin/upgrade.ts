@@ -1,5 +1,5 @@
 import { OLDEST_RELEASE, RELEASE, versionFor } from '../../common/releases.ts';
-import { isBeforeRelease } from '../../common/outdated-servers.ts';
+import { isBeforeRelease, precedesMigration } from '../../common/outdated-servers.ts';
 import { programVersion } from '../../common/program-version.ts';
 import { absenceOf, unlistedLeader, unreachableLeader } from '../../server/status/member-status.ts';
 import { describeLag } from '../../server/status/lag.ts';
@@ -124,31 +124,57 @@ export function releaseLine(servers: readonly StatusRow[]): string[] {
   return [`the cluster version is ${release}${rest}`];
 }
 
-/** Raises the cluster version. The monitors of the primary-backup engine form a separate cluster, which comes first. */
-export async function finishUpgrade(admin: AdminClient, change: Change): Promise<void> {
+/**
+ * Raises the cluster version. The monitors of the primary-backup engine form a separate cluster, which comes first. If the previous
+ * upgrade is unfinished, only that one is finished, so that the operator keeps the rollback from this version.
+ */
+export async function finishUpgrade(
+  admin: Pick<AdminClient, 'status' | 'ask'>,
+  change: Change,
+): Promise<void> {
   const { rows, monitors } = await admin.status();
+  const clusters = [
+    ...(monitors.length > 0 ? [{ what: 'the monitor cluster', ofMonitors: true, members: monitors }] : []),
+    { what: 'the cluster', ofMonitors: false, members: rows },
+  ];
+  const behind = clusters.filter(({ members }) =>
+    members.some((row) => row.up && row.leaderId === row.id && precedesMigration(row)),
+  );
+  const isPrevious = behind.length > 0;
+  const release = isPrevious ? OLDEST_RELEASE : RELEASE;
   if (change.isDryRun) {
     const older = rows.flatMap((row) =>
       row.up && row.program !== programVersion ? `server ${row.id} runs kvraft ${row.program}` : [],
     );
-    for (const obstacle of [...upgradeBlockers(rows, monitors), ...older]) change.reporter.warn(obstacle);
+    const obstacles = isPrevious
+      ? [...downMembers('server', rows), ...downMembers('monitor', monitors)]
+      : [...upgradeBlockers(rows, monitors), ...older];
+    for (const obstacle of obstacles) change.reporter.warn(obstacle);
   }
+  const limit = isPrevious ? ` below kvraft ${versionFor(release)}` : '';
   if (
-    stopsBefore(change, `raise the cluster version to ${RELEASE}, after which servers cannot be downgraded`)
+    stopsBefore(
+      change,
+      `raise the cluster version to ${release}, after which servers cannot be downgraded${limit}`,
+    )
   )
     return;
-  for (const ofMonitors of monitors.length > 0 ? [true, false] : [false]) {
-    const what = ofMonitors ? 'the monitor cluster' : 'the cluster';
+  for (const { what, ofMonitors, members } of isPrevious ? behind : clusters) {
     const response = await admin.ask('cluster-finish-upgrade', { ofMonitors });
     if (response === null) {
-      const message = `no leader of ${what} can finish the upgrade: all servers must be running kvraft ${versionFor(RELEASE)} or newer`;
+      const message = `no leader of ${what} can finish the upgrade: all servers must be running kvraft ${versionFor(release)} or newer`;
       throw new KvraftError('UNREACHABLE', message, { retryable: true });
     }
-    const waiting = response.waiting || outdatedLeader(response.release, ofMonitors ? monitors : rows);
+    const waiting = response.waiting || (isPrevious ? '' : outdatedLeader(response.release, members));
     if (waiting !== '') {
       const message = `${what} version is still ${response.release}: waiting for ${waiting}`;
       throw new KvraftError('TIMEOUT', message, { retryable: true });
     }
-    change.reporter.info(`${what} version is ${response.release}: the upgrade is finished`);
+    const upgrade = isPrevious ? `the upgrade to kvraft ${versionFor(release)}` : 'the upgrade';
+    change.reporter.info(`${what} version is ${response.release}: ${upgrade} is finished`);
   }
+  if (isPrevious)
+    change.reporter.info(
+      `next: upgrade the remaining servers to kvraft ${programVersion} one at a time, and run kvraft upgrade --finish again`,
+    );
 }

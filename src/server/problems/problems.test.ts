@@ -18,6 +18,7 @@ import {
   cluster,
   codesOf,
   configured,
+  early,
   empty,
   failing,
   full,
@@ -38,6 +39,7 @@ import {
   seesFollower,
   stopped,
   textOf,
+  unfinished,
   verified,
 } from '#test/support/server/problems/observations.js';
 
@@ -185,6 +187,13 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [primaryBackup([{ voters: [0] }, 'down']), /only the primary/, 'server-down'],
   ],
   'server-waiting': [
+    [
+      cluster({ ...early, ...leaderless }, 'down', 'down'),
+      /=> .* a majority migrates/,
+      'no-quorum',
+      'server-down',
+      'server-down',
+    ],
     [
       cluster(
         {},
@@ -519,7 +528,35 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [importing('ended', '', DAY), /^notice .* was stopped/],
     [importing('ended', 'the sides differ', DAY), /^warning .* failed .*: the sides differ/],
   ],
+  'upgrade-blocked': [
+    [
+      cluster({ ...early, ...leaderless }, 'outdated', 'outdated'),
+      /^critical \[0,1,2\] server 1, server 2 run .* may be serving.* by server 0 => .* 0\.6\.0 .* beginning with server 0/,
+    ],
+    [cluster('outdated'), /^critical \[0\] server 0 runs .* => .* one at a time, and run/],
+    [
+      cluster(unfinished, unfinished, 'outdated'),
+      /^warning \[2\] .* => .* with kvraft 0\.6\.0 one at a time/,
+    ],
+    [
+      cluster({ release: 6 }, {}, 'outdated'),
+      /^warning \[2\] .* cannot join .* => restart server 2 with kvraft 0\.7\.0$/,
+    ],
+    [primaryBackup([{}, {}], {}, {}, 'outdated'), /^warning \[\] monitor 2 runs/],
+    [
+      cluster(unfinished, unfinished, early),
+      /^critical \[2\] no client is served by server 2.* => restart no other server.*`kvraft upgrade --finish`/,
+    ],
+  ],
   'upgrade-unfinished': [
+    [
+      cluster(unfinished, unfinished),
+      /^notice .* => run `kvraft upgrade --finish` before you restart a server/,
+    ],
+    [
+      cluster({ release: 6, upgrade: 'kvraft upgrade --finish' }),
+      /a rollback, which goes only to kvraft 0\.6\.0/,
+    ],
     [cluster({ program: '0.6.0' }, {}), /^notice .* 0\.6\.0 on server 0; 0\.7\.0 on server 1/],
     [cluster({ upgrade: 'kvraft upgrade --finish' }), /is waiting for kvraft upgrade --finish/],
     [cluster({ migrating: true }), /still being migrated/],

@@ -98,6 +98,10 @@ export type MemberRow<Status> = { readonly refused?: true } & (
   | ({ readonly up: true } & Status)
 );
 
+/** Whether a member runs, but is too old for the caller to read its status. */
+export const isOutdatedMember = (row: MemberRow<object>): boolean =>
+  !row.up && namesOutdatedServer(row.reason);
+
 /** Describes why a member returned no status. `what` is `server` or `monitor`. */
 export function absenceOf(
   what: string,

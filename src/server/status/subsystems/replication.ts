@@ -20,6 +20,7 @@ import {
   isEarlierCopy,
   absenceOf,
   assignsVotes,
+  isOutdatedMember,
   unlistedLeader,
   unreachableLeader,
   type ReplicationFields,
@@ -33,6 +34,7 @@ import { diskStep, hasStalledDisk, type HealthFields } from './health.ts';
 import { hasLostData, type IntegrityFields } from './integrity.ts';
 import type { TaskFields } from './tasks.ts';
 import { hasExpiredCertificate } from './tls.ts';
+import { isUpgradeBlocked, type UpgradeFields } from './upgrade.ts';
 
 export const SEEKING = 'to join the cluster of its primary';
 
@@ -114,7 +116,8 @@ type Status = ReplicationFields &
   HealthFields &
   IntegrityFields &
   SecureFields &
-  TaskFields;
+  TaskFields &
+  UpgradeFields;
 
 const hasLeader = ({ leader, servers }: Facts<Status>): boolean =>
   leader !== undefined || unlistedLeader(servers) !== null || unreachableLeader(servers) !== null;
@@ -194,12 +197,17 @@ const LAG_STEP =
 const JOINING_TASKS: ReadonlySet<string> = new Set<Task>(['replicaof', 'conflict', 'refusing']);
 
 const WAITS_FOR_DATA = /^for the leader to send/;
+const WAITS_FOR_MIGRATION = /^for cluster version/;
 
 /** The next step for each reason to wait, by the start of its text. */
 const WAITING_STEPS: readonly (readonly [RegExp, string])[] = [
   [/^for servers? \d/, 'start the other servers, and check their Hostname and LogPort'],
   [WAITS_FOR_DATA, 'wait until it has caught up, and stop no other server until then'],
   [new RegExp(`^${SEEKING}`), "wait until it has received the cluster's data; if this lasts, read its log"],
+  [
+    WAITS_FOR_MIGRATION,
+    'start the servers that are down with this version: a majority migrates the data by itself',
+  ],
   [/^to be stopped/, 'stop its process, and update the configuration'],
 ];
 
@@ -231,6 +239,8 @@ export const problems = {
     meaning: 'Enough servers are up, but none is the leader.',
     find: perCluster((_, facts) => {
       if (hasLeader(facts) || knowsNoVoter(facts) || noQuorum(facts).length > 0) return null;
+      // The leader can be among the servers whose status is unknown.
+      if (facts.servers.some(isOutdatedMember)) return null;
       const reason = facts.monitors.flatMap((row) => (row.up && row.waiting !== '' ? row.waiting : []))[0];
       const summary = 'no leader: reads and writes are unavailable';
       return {
@@ -341,6 +351,8 @@ export const problems = {
       if (waiting === '' || isRestoring(server) || hasLostData(server, facts)) return null;
       // `catch-up-blocked` reports this server, and says whether waiting helps.
       if (WAITS_FOR_DATA.test(waiting) && server.integrity.lacksSpaceToCatchUp === true) return null;
+      // `upgrade-blocked` reports this server, and which of its remedies applies.
+      if (WAITS_FOR_MIGRATION.test(waiting) && isUpgradeBlocked(facts)) return null;
       // `task-failing` reports why this server does not join, or refuses to serve its data.
       if (waiting === SEEKING && server.failures.some(({ task }) => JOINING_TASKS.has(task))) return null;
       // Under the primary-backup engine, the servers repeat what the monitors are waiting for.

@@ -1,11 +1,10 @@
 /** Certificates, and the mode of TLS. */
 import { ageText } from '../../../base/age-text.ts';
-import { namesOutdatedServer } from '../../../common/outdated-servers.ts';
 import { certificateFault } from '../../../common/tls/tls-faults.ts';
 import type { Tls } from '../../../common/tls/tls.ts';
 import type { PrometheusText } from '../../metrics/prometheus-text.ts';
 import { groupBy, membersOf, namesOf, perCluster, type Finding } from '../facts.ts';
-import { absenceOf, type MemberRow, type TlsStatus } from '../member-status.ts';
+import { absenceOf, isOutdatedMember, type MemberRow, type TlsStatus } from '../member-status.ts';
 import type { Fields, Metrics, Problems } from '../subsystem.ts';
 import type { LegacyFields } from './legacy.ts';
 
@@ -113,14 +112,12 @@ export const problems = {
       'A member refuses the certificate or cluster secret of the caller. Critical if no server responds.',
     find: (facts) =>
       membersOf(facts).flatMap(({ row, servers }) => {
-        if (row.up || row.refused !== true || hasExpiredCertificate(row)) return [];
+        if (row.up || row.refused !== true || hasExpiredCertificate(row) || isOutdatedMember(row)) return [];
         return {
           severity: facts.running.length === 0 ? 'critical' : 'warning',
           servers,
           summary: absenceOf(servers.length > 0 ? 'server' : 'monitor', row),
-          nextStep: namesOutdatedServer(row.reason)
-            ? 'see docs/upgrading.md'
-            : 'compare its certificate and cluster secret with those that this command uses',
+          nextStep: 'compare its certificate and cluster secret with those that this command uses',
         };
       }),
   },

@@ -1,7 +1,18 @@
 /** The versions of the members and of the cluster. */
+import { isBeforeRelease, precedesMigration } from '../../../common/outdated-servers.ts';
 import { programVersion } from '../../../common/program-version.ts';
-import { groupBy, membersOf, namesOf, perCluster, type Facts } from '../facts.ts';
-import type { ReplicationFields } from '../member-status.ts';
+import { OLDEST_RELEASE, RELEASE, versionFor } from '../../../common/releases.ts';
+import {
+  groupBy,
+  idsOf,
+  listed,
+  membersOf,
+  namesOf,
+  perCluster,
+  type Facts,
+  type Finding,
+} from '../facts.ts';
+import { isOutdatedMember, type ReplicationFields } from '../member-status.ts';
 import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 
 export interface UpgradeFields {
@@ -43,15 +54,84 @@ function mixedVersions(facts: Facts<Status>): string {
     : versions.map(([version, members]) => `${version} on ${namesOf(members)}`).join('; ');
 }
 
+const OLDEST_VERSION = versionFor(OLDEST_RELEASE);
+const NEWEST_VERSION = versionFor(RELEASE);
+
+/** The servers that serve no client until the cluster version has reached `OLDEST_RELEASE`. */
+const newServers = ({ running }: Facts<Status>): number[] =>
+  idsOf(running.filter(({ program }) => !isBeforeRelease(program, RELEASE)));
+
+/** Reports the members whose version is too old to run beside this one. */
+function outdatedMembers(facts: Facts<Status>): Finding | null {
+  const outdated = membersOf(facts).filter(({ row }) => isOutdatedMember(row));
+  if (outdated.length === 0) return null;
+  const { leader } = facts;
+  const [names, runs] = [namesOf(outdated), outdated.length === 1 ? 'runs' : 'run'];
+  const servers = outdated.flatMap((each) => each.servers);
+  const summary = `${names} ${runs} a version of kvraft before ${OLDEST_VERSION}`;
+  if (leader !== undefined && leader.release >= OLDEST_RELEASE)
+    return {
+      severity: 'warning',
+      servers,
+      summary: `${summary}, which cannot join the cluster at version ${leader.release}`,
+      nextStep: `restart ${names} with kvraft ${NEWEST_VERSION}`,
+    };
+  const excluded = newServers(facts);
+  const unknown =
+    leader === undefined && servers.length > 0
+      ? ', which may be serving, but has no status that this version can read'
+      : '';
+  const cost = excluded.length > 0 ? `; no client is served by ${listed('server', excluded)}` : '';
+  return {
+    severity: leader === undefined || excluded.length > 0 ? 'critical' : 'warning',
+    servers: [...servers, ...excluded].toSorted((a, b) => a - b),
+    summary: summary + unknown + cost,
+    nextStep:
+      `to avoid downtime, restart the members with kvraft ${OLDEST_VERSION} one at a time${excluded.length > 0 ? `, beginning with ${listed('server', excluded)}` : ''}, ` +
+      `and run ${facts.command('upgrade --finish')}; otherwise stop all members, and start them with kvraft ${NEWEST_VERSION} (docs/upgrading.md#older-data)`,
+  };
+}
+
+/** Reports the servers that were restarted with this version before the previous upgrade was finished. */
+function earlyServers(facts: Facts<Status>): Finding | null {
+  const { leader } = facts;
+  const servers = newServers(facts);
+  if (leader === undefined || !precedesMigration(leader) || servers.length === 0) return null;
+  return {
+    servers,
+    summary: `no client is served by ${listed('server', servers)}: kvraft ${NEWEST_VERSION} needs cluster version ${OLDEST_RELEASE}, but the cluster version is ${leader.release}`,
+    nextStep: `restart no other server; with all servers running, run ${facts.command('upgrade --finish')}, which raises it to ${OLDEST_RELEASE}, after which a rollback goes only to kvraft ${OLDEST_VERSION}`,
+  };
+}
+
+const blockedUpgrade = (facts: Facts<Status>): Finding | null =>
+  outdatedMembers(facts) ?? earlyServers(facts);
+
+export const isUpgradeBlocked = (facts: Facts<Status>): boolean => blockedUpgrade(facts) !== null;
+
 export const problems = {
+  'upgrade-blocked': {
+    severity: 'critical',
+    rank: 25,
+    meaning:
+      'A member or the cluster version is [too old](upgrading.md#older-data). A warning if the others serve.',
+    find: (facts) => [blockedUpgrade(facts) ?? []].flat(),
+  },
   'upgrade-unfinished': {
     severity: 'notice',
     rank: 520,
     meaning: 'The members run different versions, or an [upgrade](upgrading.md) has yet to finish.',
     find: perCluster((_, facts) => {
-      const { upgrade = '', migrating = false } = facts.leader ?? {};
+      if (isUpgradeBlocked(facts)) return null;
+      const { leader } = facts;
+      const { upgrade = '', migrating = false } = leader ?? {};
       const versions = mixedVersions(facts);
       const finish = facts.command('upgrade --finish');
+      if (leader !== undefined && precedesMigration(leader))
+        return {
+          summary: `the upgrade to kvraft ${OLDEST_VERSION} is waiting for ${upgrade}`,
+          nextStep: `run ${finish} before you restart a server with kvraft ${NEWEST_VERSION}; afterwards, a rollback goes only to kvraft ${OLDEST_VERSION}`,
+        };
       if (versions !== '')
         return {
           summary: `the members run different versions of kvraft: ${versions}`,
@@ -60,7 +140,7 @@ export const problems = {
       if (upgrade !== '')
         return {
           summary: `the upgrade is waiting for ${upgrade}`,
-          nextStep: `once all servers run the new version and you no longer need a rollback, run ${finish}`,
+          nextStep: `once all servers run the new version and you no longer need a rollback, which goes only to kvraft ${OLDEST_VERSION}, run ${finish}`,
         };
       if (!migrating) return null;
       return {

@@ -1,6 +1,7 @@
 /** Builds observations of clusters whose members differ from healthy ones, for the tests of the problem rules. */
 import type { ImporterReport } from '#dist/api/redis/import.js';
 import type { Problem } from '#dist/api/http/problems.js';
+import { OUTDATED_SERVER } from '#dist/common/outdated-servers.js';
 import { certificateFault } from '#dist/common/tls/tls-faults.js';
 import type { TlsMode } from '#dist/common/tls/tls-mode.js';
 import type { HealthStatus } from '#dist/replication/replica/fitness/health.js';
@@ -16,7 +17,13 @@ export const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 export const NOW = 1_000 * DAY;
 
 /** How a member differs from a healthy one of a cluster that server 0 leads. */
-export type Change<Status = ServerStatus> = Partial<Status> | 'down' | 'refused' | 'silent' | 'expired';
+export type Change<Status = ServerStatus> =
+  | Partial<Status>
+  | 'down'
+  | 'refused'
+  | 'silent'
+  | 'expired'
+  | 'outdated';
 
 const COMMON = {
   ...{ term: 3, leaderId: 0, commitIndex: 50_000, clusterId: 'c', waiting: '' },
@@ -40,6 +47,7 @@ function rowOf<Status>(id: number, change: Change<Status>, healthy: object): Mem
   if (change === 'down') return { id, up: false };
   if (change === 'silent') return { id, up: false, reason: 'timed out' };
   if (change === 'expired') return { id, up: false, reason: certificateFault('CERT_HAS_EXPIRED') };
+  if (change === 'outdated') return { id, up: false, refused: true, reason: `it ${OUTDATED_SERVER}` };
   if (change === 'refused') return { id, up: false, refused: true, reason: 'wrong secret' };
   return { id, up: true, ...healthy, ...change };
 }
@@ -153,6 +161,9 @@ export const empty = {
   ...{ term: 0, leaderId: null, commitIndex: 0, lastApplied: 0, clusterId: '' },
   waiting: 'for the log entries of cluster c',
 };
+/** A server of 0.6.0 whose own upgrade is unfinished, and one of this version that waits for it. */
+export const unfinished = { program: '0.6.0', release: 5, upgrade: 'kvraft upgrade --finish' };
+export const early = { release: 5, waiting: 'for cluster version 6: finish the upgrade' };
 export const restoring = { waiting: halfRestored().message };
 export const place = { host: 'new', logPort: 1, clients: [] };
 
