@@ -1,6 +1,6 @@
 /** Builds released commits, for mixed-version tests. */
 import { execFile, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -10,8 +10,6 @@ import { RELEASE } from '#dist/common/releases.js';
 import { until } from './processes.ts';
 import { root } from './root.ts';
 
-/** The commit of release 1, version 0.1.0. */
-export const RELEASE_1 = '448f3f4818f74a3e16b02687ac76387d9e1a4696';
 /** The commit of release 2, version 0.2.0. */
 export const RELEASE_2 = '732ce51f6b10d89868b537ddefd59b17edee5931';
 /** The commit of release 3, version 0.3.0. */
@@ -32,10 +30,10 @@ export interface Released {
 export const finalReleases: readonly Released[] = [{ release: 6, commit: RELEASE_6 }];
 
 /**
- * The commits of earlier releases that tests build: for the manifest of release 2, the chart of release 3, the files of
- * `init --secure` of release 4, and servers of release 5.
+ * The earlier releases whose programs tests run: release 2 for the faults that the etcd tester must find, `init --secure` of
+ * release 4, and servers of release 5. A test that needs only a release's manifests or chart uses `releasedDeploy`.
  */
-export const retiredCommits: readonly string[] = [RELEASE_2, RELEASE_3, RELEASE_4, RELEASE_5];
+export const retiredCommits: readonly string[] = [RELEASE_2, RELEASE_4, RELEASE_5];
 
 /** The newest final release. Until the next one is started, it has the same cluster version as this build. */
 export const newestRelease = finalReleases.at(-1)!;
@@ -79,6 +77,21 @@ export async function releasedBuild(commit: string): Promise<string> {
   return folder;
 }
 
+/** Extracts a commit's `deploy/`, which needs no build, into a new directory in `parent`. Returns that directory. */
+export async function releasedDeploy(commit: string, parent: string): Promise<string> {
+  const directory = mkdtempSync(join(parent, 'released-'));
+  await extract(commit, directory, 'deploy');
+  return directory;
+}
+
+/** Extracts these paths of a commit, or all of its files. */
+async function extract(commit: string, directory: string, ...paths: readonly string[]): Promise<void> {
+  const archive = `${directory}.tar`;
+  await run('git', ['-C', root, 'archive', '--format=tar', '-o', archive, commit, ...paths]);
+  await run('tar', ['-xf', archive, '-C', directory]);
+  rmSync(archive);
+}
+
 const cacheOf = (commit: string): string => join(cache, commit);
 const buildFolder = (commit: string): string => join(cacheOf(commit), 'build');
 
@@ -95,12 +108,9 @@ async function tryLock(folder: string): Promise<DirectoryLock | null> {
 /** Builds in a temporary directory, and renames it when the build is complete. */
 async function make(commit: string, folder: string): Promise<void> {
   const unfinished = `${folder}.unfinished`;
-  const archive = `${folder}.tar`;
   rmSync(unfinished, { recursive: true, force: true });
   mkdirSync(unfinished);
-  await run('git', ['-C', root, 'archive', '--format=tar', '-o', archive, commit]);
-  await run('tar', ['-xf', archive, '-C', unfinished]);
-  rmSync(archive);
+  await extract(commit, unfinished);
   await run('npm', ['ci', '--no-audit', '--no-fund'], { cwd: unfinished });
   await run('npm', ['run', 'build'], { cwd: unfinished });
   renameSync(unfinished, folder);

@@ -21,7 +21,13 @@ import { Kubernetes } from '../../support/kubernetes.ts';
 import { chartControllers, clusterSecret, Namespace } from '../../support/namespace.ts';
 import { freePorts } from '../../support/ports.ts';
 import { whyWithout } from '../../support/programs.ts';
-import { RELEASE_3, RELEASE_6, releasedBuild, whyNotBuildable } from '../../support/released.ts';
+import {
+  RELEASE_3,
+  RELEASE_6,
+  releasedBuild,
+  releasedDeploy,
+  whyNotBuildable,
+} from '../../support/released.ts';
 import { root } from '../../support/root.ts';
 import { writeDuring } from '../../support/service-traffic.ts';
 
@@ -372,7 +378,7 @@ describe('docs/kubernetes.md', { skip, concurrency: 3 }, () => {
   /** The chart of 0.3.0, with an image from which a rolling upgrade is possible. */
   const releasedChart = async (): Promise<string> => {
     images['kvraft:0.3.0'] = await releasedBuild(RELEASE_6);
-    return join(await releasedBuild(RELEASE_3), 'deploy', 'helm', 'kvraft');
+    return join(await releasedDeploy(RELEASE_3, folder), 'deploy', 'helm', 'kvraft');
   };
 
   test('a release of 0.3.0 upgrades with its values, names and volumes', released, async () => {

@@ -24,7 +24,13 @@ import { Kubernetes } from '../../support/kubernetes.ts';
 import { chartControllers, clusterSecret, Namespace } from '../../support/namespace.ts';
 import { freePorts } from '../../support/ports.ts';
 import { whyWithout } from '../../support/programs.ts';
-import { RELEASE_2, RELEASE_6, releasedBuild, whyNotBuildable } from '../../support/released.ts';
+import {
+  RELEASE_2,
+  RELEASE_6,
+  releasedBuild,
+  releasedDeploy,
+  whyNotBuildable,
+} from '../../support/released.ts';
 import { root } from '../../support/root.ts';
 
 const skip = whyWithout('kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm');
@@ -97,7 +103,7 @@ describe('Kubernetes', { skip }, () => {
 
       // A rolling upgrade is possible only from release 6.
       images['kvraft'] = await releasedBuild(RELEASE_6);
-      await kubernetes.apply(namespace.name, manifestOf(await releasedBuild(RELEASE_2)));
+      await kubernetes.apply(namespace.name, manifestOf(await releasedDeploy(RELEASE_2, directory)));
       await namespace.settled(3);
       const [oldPods, oldClaims] = [namespace.servers, await namespace.claims()];
       await namespace.run(0, 'kvraft', 'put', 'greeting', 'hello');
