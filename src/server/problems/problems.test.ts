@@ -533,6 +533,10 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       cluster({ ...early, ...leaderless }, 'outdated', 'outdated'),
       /^critical \[0,1,2\] server 1, server 2 run .* may be serving.* by server 0 => .* 0\.6\.0 .* beginning with server 0/,
     ],
+    [
+      cluster({ ...empty, waiting: 'for servers 1, 2 to connect' }, 'outdated', 'outdated'),
+      /^critical \[0,1,2\]/,
+    ],
     [cluster('outdated'), /^critical \[0\] server 0 runs .* => .* one at a time, and run/],
     [
       cluster(unfinished, unfinished, 'outdated'),

@@ -34,7 +34,7 @@ import { diskStep, hasStalledDisk, type HealthFields } from './health.ts';
 import { hasLostData, type IntegrityFields } from './integrity.ts';
 import type { TaskFields } from './tasks.ts';
 import { hasExpiredCertificate } from './tls.ts';
-import { isUpgradeBlocked, type UpgradeFields } from './upgrade.ts';
+import { blockedUpgrade, type UpgradeFields } from './upgrade.ts';
 
 export const SEEKING = 'to join the cluster of its primary';
 
@@ -197,7 +197,6 @@ const LAG_STEP =
 const JOINING_TASKS: ReadonlySet<string> = new Set<Task>(['replicaof', 'conflict', 'refusing']);
 
 const WAITS_FOR_DATA = /^for the leader to send/;
-const WAITS_FOR_MIGRATION = /^for cluster version/;
 
 /** The next step for each reason to wait, by the start of its text. */
 const WAITING_STEPS: readonly (readonly [RegExp, string])[] = [
@@ -205,7 +204,7 @@ const WAITING_STEPS: readonly (readonly [RegExp, string])[] = [
   [WAITS_FOR_DATA, 'wait until it has caught up, and stop no other server until then'],
   [new RegExp(`^${SEEKING}`), "wait until it has received the cluster's data; if this lasts, read its log"],
   [
-    WAITS_FOR_MIGRATION,
+    /^for cluster version/,
     'start the servers that are down with this version: a majority migrates the data by itself',
   ],
   [/^to be stopped/, 'stop its process, and update the configuration'],
@@ -351,8 +350,8 @@ export const problems = {
       if (waiting === '' || isRestoring(server) || hasLostData(server, facts)) return null;
       // `catch-up-blocked` reports this server, and says whether waiting helps.
       if (WAITS_FOR_DATA.test(waiting) && server.integrity.lacksSpaceToCatchUp === true) return null;
-      // `upgrade-blocked` reports this server, and which of its remedies applies.
-      if (WAITS_FOR_MIGRATION.test(waiting) && isUpgradeBlocked(facts)) return null;
+      // `upgrade-blocked` reports this server, with the remedy.
+      if (blockedUpgrade(facts)?.servers.includes(server.id) === true) return null;
       // `task-failing` reports why this server does not join, or refuses to serve its data.
       if (waiting === SEEKING && server.failures.some(({ task }) => JOINING_TASKS.has(task))) return null;
       // Under the primary-backup engine, the servers repeat what the monitors are waiting for.

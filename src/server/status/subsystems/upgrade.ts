@@ -79,7 +79,7 @@ function outdatedMembers(facts: Facts<Status>): Finding | null {
   const excluded = newServers(facts);
   const unknown =
     leader === undefined && servers.length > 0
-      ? ', which may be serving, but has no status that this version can read'
+      ? ', and may be serving, but this version cannot read that status'
       : '';
   const cost = excluded.length > 0 ? `; no client is served by ${listed('server', excluded)}` : '';
   return {
@@ -104,10 +104,9 @@ function earlyServers(facts: Facts<Status>): Finding | null {
   };
 }
 
-const blockedUpgrade = (facts: Facts<Status>): Finding | null =>
+/** The finding of `upgrade-blocked`, or null. Other rules defer to it, because their advice would make things worse. */
+export const blockedUpgrade = (facts: Facts<Status>): Finding | null =>
   outdatedMembers(facts) ?? earlyServers(facts);
-
-export const isUpgradeBlocked = (facts: Facts<Status>): boolean => blockedUpgrade(facts) !== null;
 
 export const problems = {
   'upgrade-blocked': {
@@ -122,7 +121,7 @@ export const problems = {
     rank: 520,
     meaning: 'The members run different versions, or an [upgrade](upgrading.md) has yet to finish.',
     find: perCluster((_, facts) => {
-      if (isUpgradeBlocked(facts)) return null;
+      if (blockedUpgrade(facts) !== null) return null;
       const { leader } = facts;
       const { upgrade = '', migrating = false } = leader ?? {};
       const versions = mixedVersions(facts);
