@@ -8,6 +8,8 @@ import { freePorts } from '../support/ports.ts';
 import { root } from '../support/root.ts';
 import { unpack } from './stored/archive.ts';
 
+const patience = { timeout: 60_000, connectTimeout: 60_000 };
+
 for (const release of [3, 5])
   test(`embedded servers migrate the data of release ${release}`, async () => {
     using directory = mkdtempDisposableSync(join(tmpdir(), 'kvraft-released-'));
@@ -24,14 +26,16 @@ for (const release of [3, 5])
     }));
     const start = (id: number) => createServer({ id, config: { servers }, dataDir: directory.path });
     await using first = await start(0);
-    await using _second = await start(1);
+    await using second = await start(1);
 
     // The requests wait for the migration.
-    const db = await first.client({ timeout: 60_000, connectTimeout: 60_000 });
+    const db = await first.client(patience);
     const textOf = async (key: string) => Buffer.from((await db.get(key))?.value ?? []).toString();
     assert.equal(await textOf('appended'), 'first, second');
     assert.equal(await textOf('plain'), 'in the log alone');
     await db.put('plain', 'after the migration');
     assert.equal(await textOf('plain'), 'after the migration');
+    const other = await second.client(patience);
+    assert.equal((await other.get('appended'))?.version, 12);
     assert.equal((await first.status()).release, 6);
   });

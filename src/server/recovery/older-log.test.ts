@@ -64,7 +64,7 @@ function survivor(...log: readonly Uint8Array[]) {
 
   return {
     /** Applies the whole log, with a checkpoint wherever one is allowed. Returns what `read` finds in the state. */
-    replay: (skipsFrom = Infinity, read = (_: KvStateMachine): unknown => null) =>
+    replay: (skipsFrom = Infinity, read?: (machine: KvStateMachine) => unknown) =>
       opened(async (member) => {
         const { machine } = member;
         const eager = { ...member, options: { dirtyBytesMax: 0 } };
@@ -74,7 +74,7 @@ function survivor(...log: readonly Uint8Array[]) {
           { machine, skipsFrom },
           () => undefined,
         );
-        return read(machine);
+        return read?.(machine);
       }),
     savedIndex: () => opened(async ({ store }) => store.position.index),
   };
