@@ -144,8 +144,7 @@ test('administrators can preview and apply membership changes over HTTP', async 
 test('a server that is asked over HTTP to remove itself reports the outcome', async () => {
   const ports = await freePorts(3);
   await using cluster = await startHttpCluster(ports);
-  const leader = await cluster.leader();
-  await cluster.converged();
+  const { id: leader } = await cluster.settled();
   const [follower = 0, last = 0] = cluster.ids.filter((id) => id !== leader);
   for (const id of [follower, leader]) {
     const response = await fetch(`http://127.0.0.1:${ports[id]}/v1/cluster/members`, {

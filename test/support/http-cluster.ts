@@ -11,7 +11,7 @@ export async function startHttpCluster(
     ...extraOf(id),
   }));
   cluster.startAll();
-  try {
+  return cluster.preparedBy(async () => {
     await cluster.leader();
     for (const port of ports)
       await until('every server is ready', () =>
@@ -20,9 +20,5 @@ export async function startHttpCluster(
           () => false,
         ),
       );
-    return cluster;
-  } catch (error) {
-    await cluster[Symbol.asyncDispose]();
-    throw error;
-  }
+  });
 }

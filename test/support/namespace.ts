@@ -108,7 +108,8 @@ export class Namespace {
       const { code, output } = await this.#kubelet.exec(this.server(0), 'kvraft', 'status', '--json');
       if (code !== 0) return false;
       const [row] = (JSON.parse(output) as { servers: StatusRow[] }).servers;
-      const isSettled = row?.up === true && row.voters.length === count && row.learners.length === 0;
+      const isSettled =
+        row?.up === true && !row.reconfiguring && row.voters.length === count && row.learners.length === 0;
       return isSettled && row.members.toSorted((a, b) => a - b);
     });
   }

@@ -76,13 +76,14 @@ export async function statusOf({ service }: Member): Promise<ServerStatus | null
   return row.up ? row : null;
 }
 
-/** Resolves once a member has applied a configuration of this size. */
+/** Resolves once a member has applied a configuration of this size, which is not a joint one. */
 export const untilMembers = (member: Member, voters: number, spares = 0): Promise<unknown> =>
   until(
     `the cluster has ${voters} voters and ${spares} spares`,
     async () => {
       const status = await statusOf(member);
-      const isSettled = status?.leaderId != null && status.lastApplied === status.commitIndex;
+      const isSettled =
+        status?.leaderId != null && !status.reconfiguring && status.lastApplied === status.commitIndex;
       return isSettled && status.voters.length === voters && status.learners.length === spares;
     },
     PATIENCE_MS / 3,
@@ -94,10 +95,7 @@ export async function startReplicas(t: TestContext, count: number, ...flags: str
   while (members.length < count)
     members.push(await launchMember(t, [...flags, ...replicaFlags(members[0]!.service)]));
   for (const member of members) await untilReply(member, 'SET started yes', 'OK');
-  if (count < 3) return members;
-  await untilMembers(members[0]!, 3, count - 3);
-  // The status also shows a joint configuration, which still needs the primary. The first write commits it, and the second commits its end.
-  for (let write = 0; write < 2; write++) await untilReply(members[0]!, 'SET started yes', 'OK');
+  if (count >= 3) await untilMembers(members[0]!, 3, count - 3);
   return members;
 }
 

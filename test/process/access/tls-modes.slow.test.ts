@@ -11,7 +11,6 @@ import { Authority } from '../../support/common/tls/authority.ts';
 import { openTls } from '#dist/common/tls/open-tls.js';
 import { kvraft } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
 
 useProductionTimeouts();
@@ -198,25 +197,24 @@ test('a Raft cluster switches TLS on and off, one restart at a time, without a f
 });
 
 test('a primary, a backup and their monitor switch TLS on and off without a failed write', async () => {
-  await using cluster = await PrimaryBackupCluster.create(2, 1);
-  const { servers } = cluster;
-  await cluster.startAll();
+  await using cluster = await ProcessCluster.create({ size: 2, monitors: 1 });
+  await cluster.launch();
   const restartMonitor = async (): Promise<void> => {
-    await cluster.killMonitors(0);
-    cluster.startMonitors(0);
-    await cluster.inSync();
+    await cluster.monitors.kill(0);
+    cluster.monitors.start(0);
+    await cluster.monitors.inSync();
   };
-  const restarts = servers.ids.map((id) => async () => {
-    const { view } = await cluster.inSync();
-    await servers.kill('SIGTERM', id);
-    servers.start(id);
-    await until('the server responds', () => servers.status(id));
+  const restarts = cluster.ids.map((id) => async () => {
+    const { view } = await cluster.monitors.inSync();
+    await cluster.kill('SIGTERM', id);
+    cluster.start(id);
+    await until('the server responds', () => cluster.status(id));
     await until('the server is the backup again', async () => {
-      const [own, service] = [await servers.status(id), await cluster.service()];
+      const [own, service] = [await cluster.status(id), await cluster.monitors.service()];
       return own?.role === 'backup' && own.term > view && service?.view === own.term && service.inSync;
     });
   });
-  await switchOnAndOff(servers, [restartMonitor, ...restarts], async (mode) => {
-    assert.equal((await cluster.monitorStatus(0))?.tls?.mode ?? 'off', mode);
+  await switchOnAndOff(cluster, [restartMonitor, ...restarts], async (mode) => {
+    assert.equal((await cluster.monitors.status(0))?.tls?.mode ?? 'off', mode);
   });
 });

@@ -13,7 +13,6 @@ import { openTls } from '#dist/common/tls/open-tls.js';
 import { Command, kvraft } from '../../support/command.ts';
 import { LedgerCluster } from '../../support/ledger-cluster.ts';
 import { freePorts } from '../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { blocksOf, readDocument } from '../../support/printed-session.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 
@@ -121,9 +120,9 @@ test('replicas of a custom state machine communicate over TLS', async () => {
 });
 
 test('the primary, backup and monitor communicate over TLS', async () => {
-  await using cluster = await PrimaryBackupCluster.create(2, 1, undefined, { tls: files });
-  cluster.servers.tls = await openTls(files);
-  await cluster.startAll();
-  const { primary, backup } = await cluster.inSync();
+  await using cluster = await ProcessCluster.create({ size: 2, monitors: 1 }, { tls: files });
+  cluster.tls = await openTls(files);
+  await cluster.launch();
+  const { primary, backup } = await cluster.monitors.inSync();
   assert.deepEqual(new Set([primary, backup]), new Set([0, 1]));
 });

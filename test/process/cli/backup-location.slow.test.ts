@@ -199,7 +199,10 @@ test('a continuous backup takes snapshots after its only server has been replace
   const cwd = join(cluster.folder, 'new');
   mkdirSync(cwd);
   cluster.adopt(commandIn({ cwd }, 'server', '1', '--join', `127.0.0.1:${cluster.address(0).LogPort}`));
-  await until('server 1 votes', async () => (await cluster.status(0))?.voters.length === 2);
+  await until('server 1 votes', async () => {
+    const status = await cluster.status(0);
+    return status?.voters.length === 2 && !status.reconfiguring;
+  });
   await ok('member', 'remove', '0');
   await cluster.kill('SIGKILL', 0);
   const { version } = await lasting.put('orders', '2', { timeout: 60_000 });

@@ -64,9 +64,7 @@ test('scheduled backups wait for their user to be restored, but refuse a wrong p
 
 test('scheduled backups continue while the only configured server is down', async () => {
   await using cluster = await ProcessCluster.create(3);
-  cluster.startAll();
-  const leader = await cluster.leader();
-  await cluster.converged();
+  const { id: leader } = await cluster.launch();
   const follower = (leader + 1) % 3;
   const server = `--servers=127.0.0.1:${cluster.address(follower).ClientPort}`;
   using backups = commandIn({}, 'backup', server, '--every=1s', '--timeout=2s', cluster.folder);

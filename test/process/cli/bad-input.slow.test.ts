@@ -216,9 +216,7 @@ for (const size of [1, 3])
 
 test('a server that restarts with an empty data directory is rejected and does not vote', async () => {
   await using cluster = await ProcessCluster.create(3);
-  cluster.startAll();
-  const leader = await cluster.leader();
-  await cluster.converged();
+  const { id: leader } = await cluster.launch();
   const [empty = 0, other = 0] = cluster.ids.filter((id) => id !== leader);
   const client = await cluster.client(leader);
   assert.match(await client.set('k', 'before'), /^OK/);

@@ -5,7 +5,6 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { Command, kvraft } from '../../support/command.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { isAlive, ProcessCluster, until } from '../../support/processes.ts';
 import { root } from '../../support/root.ts';
 
@@ -124,8 +123,8 @@ describe('kvraft cluster', () => {
 });
 
 test('servers and monitors exit if their parent is killed before they have started', async () => {
-  await using cluster = await PrimaryBackupCluster.create(2, 1);
-  const { configFile, folder } = cluster.servers;
+  await using cluster = await ProcessCluster.create({ size: 2, monitors: 1 });
+  const { configFile, folder } = cluster;
   const kvraft = join(root, 'bin', 'kvraft.js');
   for (const name of ['server', 'monitor']) {
     const args = JSON.stringify([kvraft, name, '0', '--config', configFile]);

@@ -9,7 +9,7 @@ import { kvraft, kvraftIn } from '../../support/command.ts';
 import { restorable, startBackup } from '../../support/continuous-backup.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
-import { asAdmin, SecureCluster } from '../../support/secure-cluster.ts';
+import { asAdmin, connectSecurely, startSecure } from '../../support/secure-cluster.ts';
 import { RawRedis } from '../../support/server/protocols/redis/redis.ts';
 import { cannotMount, SmallDisk } from '../../support/small-disk.ts';
 
@@ -48,19 +48,15 @@ async function fill(client: Client, prefix: string, count: number, valueBytes: n
 async function startPlain(size: number, extra: object = {}, extraOf?: (id: number) => object) {
   const cluster = await ProcessCluster.create(size, extra, extraOf);
   const start = async (): Promise<Client> => {
-    cluster.startAll();
-    await cluster.leader();
-    await until('the cluster has its version', async () => (await cluster.status(0))?.upgrade === '');
+    await cluster.launch();
     return connect({ servers: `127.0.0.1:${cluster.address(0).ClientPort}`, timeout: 30_000 });
   };
   return Object.assign(cluster, { begin: start });
 }
 
 test('du finds a growing prefix, agrees with the keys and the files, and shows a user only readable keys', async () => {
-  await using secure = await SecureCluster.create();
-  const cluster = secure.servers;
-  await secure.start();
-  await using admin = await secure.connect(0);
+  await using cluster = await startSecure();
+  await using admin = await connectSecurely(cluster, 0);
   await admin.access.setRole('app', { write: ['app/users/'] });
   await admin.access.setUser('app', { roles: ['app'], password: asApp.KVRAFT_PASSWORD });
   await fill(admin, 'app/users/', 3_000, 500);
@@ -189,9 +185,7 @@ test('compact returns the space of deleted data at a full quota, beside a watch 
     return /"defragment"/.test(log) && /"compact"/.test(log);
   });
   await cluster.kill('SIGKILL', ...cluster.ids);
-  cluster.startAll();
-  await cluster.leader();
-  await cluster.converged();
+  await cluster.launch();
   assert.equal((await client.get('kept'))?.string(), 'k'.repeat(100_000));
 });
 
@@ -265,9 +259,7 @@ test('compact frees a disk that another program has filled', { skip: cannotMount
 
 test('du waits for a busy server, and warns of the figures of one that is cut off', async () => {
   await using cluster = await ProcessCluster.create(3);
-  cluster.startAll();
-  const leader = await cluster.leader();
-  await cluster.converged();
+  const { id: leader } = await cluster.launch();
   const others = cluster.ids.filter((id) => id !== leader);
   const servers = `127.0.0.1:${cluster.address(leader).ClientPort}`;
   cluster.signal('SIGSTOP', others[0]!);

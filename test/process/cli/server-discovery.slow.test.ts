@@ -4,9 +4,8 @@ import { createServer } from 'node:net';
 import { test } from 'node:test';
 import { encodeWelcome } from '#dist/api/rpc/rpc-handshake.js';
 import { kvraft, kvraftIn } from '../../support/command.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
-import { asAdmin, SecureCluster } from '../../support/secure-cluster.ts';
+import { asAdmin, startSecure } from '../../support/secure-cluster.ts';
 
 interface Shown {
   readonly servers: readonly { readonly id: number; readonly up: boolean; readonly clusterId?: string }[];
@@ -15,12 +14,7 @@ interface Shown {
 
 test('administrative commands discover the cluster through any of its servers', async () => {
   await using cluster = await ProcessCluster.create(3);
-  cluster.startAll();
-  await cluster.leader();
-  const { clusterId } = await until('the cluster is bootstrapped', async () => {
-    const rows = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
-    return rows.every((row) => (row?.clusterId ?? '') !== '') && rows[0];
-  });
+  const { clusterId } = await cluster.launch();
   const address = `127.0.0.1:${cluster.address(1).ClientPort}`;
   const shown = async (): Promise<Shown> =>
     JSON.parse((await kvraft('status', '--json', '--servers', address)).stdout) as Shown;
@@ -72,31 +66,27 @@ test('status does not blame the credentials of a client for a server that cannot
 });
 
 test('status without a certificate causes no TLS failure on a server that cannot serve it', async () => {
-  await using cluster = await SecureCluster.create();
-  await cluster.start();
-  const { servers } = cluster;
-  await servers.kill('SIGKILL', 2);
+  await using cluster = await startSecure();
+  await cluster.kill('SIGKILL', 2);
   cluster.wipe('server-2');
-  servers.start(2);
-  await servers.up();
-  const { tls } = JSON.parse(readFileSync(servers.configFile, 'utf8')) as { tls: { ca: string } };
-  const options = ['--servers', `127.0.0.1:${servers.address(0).ClientPort}`, '--ca', tls.ca];
+  cluster.start(2);
+  await cluster.up();
+  const { tls } = JSON.parse(readFileSync(cluster.configFile, 'utf8')) as { tls: { ca: string } };
+  const options = ['--servers', `127.0.0.1:${cluster.address(0).ClientPort}`, '--ca', tls.ca];
   await until('status shows the server as running', async () => {
     const { stdout } = await kvraftIn({ env: asAdmin }, 'status', ...options);
     return stdout.includes('server 2 has no data and cannot vote');
   });
-  await servers.kill('SIGTERM', 2);
-  assert.doesNotMatch(servers.logs.get(2) ?? '', /refused a TLS connection/);
+  await cluster.kill('SIGTERM', 2);
+  assert.doesNotMatch(cluster.logs.get(2) ?? '', /refused a TLS connection/);
 });
 
 test('commands do not wait for a server that sends nothing', async () => {
-  await using cluster = await SecureCluster.create();
-  await cluster.start();
-  const { servers } = cluster;
-  const leader = await servers.leader();
+  await using cluster = await startSecure();
+  const leader = await cluster.leader();
   const frozen = (leader + 1) % 3;
   const at = (...ids: number[]): string[] => [
-    ...['--servers', ids.map((id) => `127.0.0.1:${servers.address(id).ClientPort}`).join()],
+    ...['--servers', ids.map((id) => `127.0.0.1:${cluster.address(id).ClientPort}`).join()],
     ...['--ca', cluster.ca],
   ];
   const timed = async (...words: string[]) => {
@@ -105,10 +95,10 @@ test('commands do not wait for a server that sends nothing', async () => {
     assert.equal(result.code, 0, result.stdout + result.stderr);
     return { ...result, ms: performance.now() - startMs };
   };
-  for (const options of [['--config', servers.configFile], at(leader), at(0, 1, 2)]) {
+  for (const options of [['--config', cluster.configFile], at(leader), at(0, 1, 2)]) {
     const usual = await timed('status', '--wait', ...options);
-    servers.signal('SIGSTOP', frozen);
-    const { stdout, ms } = await timed('status', ...options).finally(() => servers.signal('SIGCONT', frozen));
+    cluster.signal('SIGSTOP', frozen);
+    const { stdout, ms } = await timed('status', ...options).finally(() => cluster.signal('SIGCONT', frozen));
     assert.match(
       stdout,
       new RegExp(`server ${frozen} is not responding: the server at \\S+ does not respond`),
@@ -119,19 +109,16 @@ test('commands do not wait for a server that sends nothing', async () => {
 
 test('leader transfer and its released spelling both move the leadership', async () => {
   await using cluster = await ProcessCluster.create(3);
-  cluster.startAll();
-  await cluster.leader();
-  await cluster.converged();
-  const next = ((await cluster.leader()) + 1) % 3;
+  const next = ((await cluster.launch()).id + 1) % 3;
   const { code, stderr } = await kvraft('leader', 'transfer', String(next), '--config', cluster.configFile);
   assert.equal(code, 0, stderr);
   assert.equal(await cluster.leader(), next);
 });
 
 test('the monitors are also discovered through a server', async () => {
-  await using cluster = await PrimaryBackupCluster.create(2, 1);
-  await cluster.startAll();
-  const servers = ['--servers', `127.0.0.1:${cluster.servers.address(0).ClientPort}`];
+  await using cluster = await ProcessCluster.create({ size: 2, monitors: 1 });
+  await cluster.launch();
+  const servers = ['--servers', `127.0.0.1:${cluster.address(0).ClientPort}`];
   const { stdout } = await kvraft('status', '--json', ...servers);
   const { monitors } = JSON.parse(stdout) as Shown;
   assert.deepEqual(

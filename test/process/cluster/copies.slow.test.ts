@@ -9,8 +9,7 @@ import type { Problem } from '#dist/api/http/problems.js';
 import { commandIn, kvraft, type Program } from '../../support/command.ts';
 import { DamagedCluster } from '../../support/damaged-cluster.ts';
 import { freePorts } from '../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
-import { STEADY, until } from '../../support/processes.ts';
+import { ProcessCluster, STEADY, until } from '../../support/processes.ts';
 
 function copy(from: string, to: string): void {
   fs.cpSync(from, to, { recursive: true, filter: (path) => !fs.statSync(path).isSocket() });
@@ -154,73 +153,71 @@ for (const remedy of ['rebuild', 'recovery']) {
 }
 
 test('an old copy of the primary waits for the backup, and then rebuilds itself', async () => {
-  await using cluster = await PrimaryBackupCluster.create(2, 1);
-  const { servers } = cluster;
-  await cluster.startAll();
+  await using cluster = await ProcessCluster.create({ size: 2, monitors: 1 });
+  await cluster.launch();
   const stop = async (id: number): Promise<void> => {
-    await servers.kill('SIGTERM', id);
-    await until('the other server is alone', async () => (await cluster.service())?.backup === null);
+    await cluster.kill('SIGTERM', id);
+    await until('the other server is alone', async () => (await cluster.monitors.service())?.backup === null);
   };
   await stop(0);
-  const restore = snapshot(join(servers.folder, 'data', 'server-0'));
-  servers.start(0);
-  await cluster.inSync();
+  const restore = snapshot(join(cluster.folder, 'data', 'server-0'));
+  cluster.start(0);
+  await cluster.monitors.inSync();
   await stop(1);
-  servers.start(1);
-  await cluster.inSync(({ primary }) => primary === 0);
-  const config = ['--config', servers.configFile];
+  cluster.start(1);
+  await cluster.monitors.inSync(({ primary }) => primary === 0);
+  const config = ['--config', cluster.configFile];
   assert.equal((await kvraft('put', 'key', 'kept', ...config)).code, 0);
-  await cluster.killMonitors(0);
-  await servers.kill('SIGKILL', 0, 1);
+  await cluster.monitors.kill(0);
+  await cluster.kill('SIGKILL', 0, 1);
 
   restore();
-  cluster.startMonitor(0);
-  servers.start(0);
+  cluster.monitors.start(0);
+  cluster.start(0);
   await until('the copy cannot rebuild itself', async () =>
-    Boolean((await servers.status(0))?.integrity?.repairObstacle),
+    Boolean((await cluster.status(0))?.integrity?.repairObstacle),
   );
   assert.match(
     (await kvraft('status', ...config)).stdout,
     /server 0 does not vote or serve.*\n.*start the servers that are down/,
   );
-  servers.start(1);
-  await cluster.inSync(({ primary }) => primary === 1);
-  await servers.kill('SIGKILL', 1);
+  cluster.start(1);
+  await cluster.monitors.inSync(({ primary }) => primary === 1);
+  await cluster.kill('SIGKILL', 1);
   assert.equal((await kvraft('get', 'key', ...config)).stdout.trim(), 'kept');
 });
 
 test('a stale monitor rebuilds itself once the others have a quorum', async () => {
-  await using cluster = await PrimaryBackupCluster.create(2, 3, undefined, { electionTimeoutMs: 4_000 });
-  const { servers } = cluster;
-  await cluster.startAll();
-  const { id: leader, view } = await cluster.inSync();
+  await using cluster = await ProcessCluster.create({ size: 2, monitors: 3 }, { electionTimeoutMs: 4_000 });
+  await cluster.launch();
+  const { id: leader, view } = await cluster.monitors.inSync();
   const [id = 0, third = 0] = [0, 1, 2].filter((each) => each !== leader);
   const caughtUp = async (monitor: number): Promise<boolean> =>
-    (await cluster.monitorStatus(monitor))?.inSync === true;
+    (await cluster.monitors.status(monitor))?.inSync === true;
   await until('all monitors have data', async () => (await caughtUp(id)) && caughtUp(third));
-  await cluster.killMonitors(id);
-  const restore = snapshot(join(servers.folder, 'data', `monitor-${id}`));
-  cluster.startMonitor(id);
+  await cluster.monitors.kill(id);
+  const restore = snapshot(join(cluster.folder, 'data', `monitor-${id}`));
+  cluster.monitors.start(id);
   await until('the monitor is back', () => caughtUp(id));
-  await cluster.killMonitors(third);
-  await servers.kill('SIGKILL', 0);
-  servers.start(0);
-  await cluster.inSync((status) => status.view > view);
-  await cluster.killMonitors(id);
+  await cluster.monitors.kill(third);
+  await cluster.kill('SIGKILL', 0);
+  cluster.start(0);
+  await cluster.monitors.inSync((status) => status.view > view);
+  await cluster.monitors.kill(id);
 
   restore();
-  cluster.startMonitor(id);
+  cluster.monitors.start(id);
   await until(
     'the monitor is stale',
-    async () => (await cluster.monitorStatus(id))?.verdict?.kind === 'stale',
+    async () => (await cluster.monitors.status(id))?.verdict?.kind === 'stale',
   );
-  const { stdout } = await kvraft('status', '--config', servers.configFile);
+  const { stdout } = await kvraft('status', '--config', cluster.configFile);
   assert.match(stdout, new RegExp(`monitor ${id} does not vote: .*\\n.*start the monitors that are down`));
-  cluster.startMonitor(third);
+  cluster.monitors.start(third);
   await until('the monitor votes again', async () =>
-    [leader, third].some((each) => cluster.logOf(each).includes('a server has joined')),
+    [leader, third].some((each) => cluster.monitors.logOf(each).includes('a server has joined')),
   );
-  assert.equal((await cluster.monitorStatus(id))?.verdict, undefined);
+  assert.equal((await cluster.monitors.status(id))?.verdict, undefined);
 });
 
 test('a stale library replica fails until it is opened with rebuild', async (t) => {

@@ -17,7 +17,6 @@ import {
   type Bug,
 } from '../../support/faults/fatal-requests.ts';
 import { freePorts } from '../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 
 const skip = process.platform !== 'linux' && 'needs prlimit';
@@ -43,11 +42,7 @@ async function valuesOf(cluster: ProcessCluster, ...keys: string[]): Promise<(st
 }
 
 async function startWithPoison(cluster: ProcessCluster): Promise<void> {
-  cluster.startAll();
-  const isReady = async (id: number): Promise<boolean> => (await cluster.status(id))?.upgrade === '';
-  await until('the cluster has its version', async () =>
-    (await Promise.all(cluster.ids.map(isReady))).every(Boolean),
-  );
+  await cluster.launch();
   await using db = await clientOf(cluster);
   await Promise.all(['counter', 'second'].map((key) => db.put(key, POISON)));
 }
@@ -69,21 +64,6 @@ async function sendPoison(
 
 async function firstProblem(cluster: ProcessCluster): Promise<Problem | undefined> {
   return (JSON.parse((await run(cluster, 'status', '--json')).stdout) as { problems: Problem[] }).problems[0];
-}
-
-async function untilWhole(cluster: ProcessCluster): Promise<void> {
-  const isWhole = async (id: number): Promise<boolean> => {
-    const status = await cluster.status(id);
-    return (
-      status?.integrity?.isQuarantined === false && status.voters.length === 3 && status.learners.length === 0
-    );
-  };
-  await until(
-    'all servers vote',
-    async () => (await Promise.all(cluster.ids.map(isWhole))).every(Boolean),
-    90_000,
-  );
-  await cluster.converged();
 }
 
 const identityOf = (cluster: ProcessCluster): string =>
@@ -122,7 +102,7 @@ test(
       '5 (increment, key "second"',
     ]);
     assert.match(stdout, /different result without it:[^]*:1:6 \(append, key "counter"\)/);
-    await untilWhole(cluster);
+    await cluster.settled({ ids: cluster.ids });
     const keys = ['before', 'after', 'counter', 'second'];
     const expected = ['1', '2', `${POISON}0`, POISON];
     assert.deepEqual(await valuesOf(cluster, ...keys), expected);
@@ -138,19 +118,15 @@ test(
 );
 
 test('the primary-backup engine skips a request, and rebuilds its monitors', { skip }, async () => {
-  await using views = await PrimaryBackupCluster.create(2, 3);
-  const cluster = views.servers;
+  await using cluster = await ProcessCluster.create({ size: 2, monitors: 3 });
   plantBug(cluster, 'exception');
-  views.startMonitors(0, 1, 2);
   await startWithPoison(cluster);
-  await views.inSync();
   using _ = supervise(cluster);
   await sendPoison(cluster);
   await untilStopped(cluster);
   const { code, stdout, stderr } = await run(cluster, 'recover', '--skip-entry', '--yes');
   assert.equal(code, 0, stdout + stderr);
-  await views.inSync();
-  await cluster.converged();
+  await cluster.settled({ ids: cluster.ids });
   assert.deepEqual(await valuesOf(cluster, 'after', 'counter'), ['2', POISON]);
   assert.equal((await run(cluster, 'status', '--wait')).code, 0);
 });
@@ -190,8 +166,7 @@ for (const ids of [[2], [1, 2]])
     await sendPoison(cluster);
     for (const id of ids)
       await until('it is rebuilt', async () => (await cluster.status(id))?.integrity?.lastRepair, 90_000);
-    await untilWhole(cluster);
-    assert.equal((await cluster.converged()).clusterId, clusterId);
+    assert.equal((await cluster.settled({ ids: cluster.ids })).clusterId, clusterId);
     assert.deepEqual(await valuesOf(cluster, 'counter'), ['6660002']);
     assert.match(
       (await run(cluster, 'recover', '--skip-entry', '--yes')).stderr,
@@ -248,7 +223,7 @@ test('a recovery that dies on a request changes nothing, and then names and skip
   await cluster.up();
   const { code, stdout, stderr } = await run(cluster, 'recover', '--skip-entry');
   assert.equal(code, 0, stdout + stderr);
-  await untilWhole(cluster);
+  await cluster.settled({ ids: cluster.ids });
   assert.deepEqual(await valuesOf(cluster, 'counter', 'after'), [POISON, '2']);
 });
 

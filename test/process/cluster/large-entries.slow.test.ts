@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
 import { freePorts } from '../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, useProductionTimeouts } from '../../support/processes.ts';
 import { RawRedis } from '../../support/server/protocols/redis/redis.ts';
 import { BLOCKED_MS, SLOW_ARGUMENT } from '../../support/slow-arguments.ts';
@@ -48,12 +47,12 @@ for (const [slowOnes, who] of [
   });
 
   test(`a primary keeps its role while ${who} an entry for longer than the ping timeout`, async () => {
-    await using cluster = await PrimaryBackupCluster.create(2, 1, undefined, PRIMARY_BACKUP);
-    await cluster.startAll();
-    const { primary, view } = await cluster.inSync();
+    await using cluster = await ProcessCluster.create({ size: 2, monitors: 1 }, PRIMARY_BACKUP);
+    await cluster.launch();
+    const { primary, view } = await cluster.monitors.inSync();
     assert.ok(primary !== null);
-    await keepBusy(cluster.servers, primary, slowOnes);
-    assert.equal((await cluster.inSync()).view, view);
+    await keepBusy(cluster, primary, slowOnes);
+    assert.equal((await cluster.monitors.inSync()).view, view);
   });
 }
 

@@ -58,19 +58,12 @@ test('large replies reach their clients, and stay out of the state', async (t) =
 
   await t.test('snapshot', async () => {
     // The log is so short that a follower may be receiving a snapshot, and the quorum needs that follower.
-    const { leaderId } = await cluster.converged(SNAPSHOT_MS_MAX);
+    const { leaderId } = await cluster.settled({ timeoutMs: SNAPSHOT_MS_MAX });
     const rebuilt = cluster.ids.find((id) => id !== leaderId)!;
     await cluster.kill('SIGKILL', rebuilt);
     cluster.startRebuild(rebuilt);
-    await until(
-      'the rebuilt server is a voter',
-      async () => {
-        const status = await cluster.status(leaderId!);
-        return status?.members.includes(65_536 + rebuilt) && status.learners.length === 0;
-      },
-      SNAPSHOT_MS_MAX,
-    );
-    await cluster.converged();
+    const { members } = await cluster.settled({ timeoutMs: SNAPSHOT_MS_MAX });
+    assert.ok(members.includes(65_536 + rebuilt), 'the rebuilt server is a voter');
     assert.equal(cluster.running.length, 3, 'no server exited');
     await until('the popped elements are no longer stored', async () => {
       const { servers } = JSON.parse(await succeeds('du', '--json', '--config', cluster.configFile));

@@ -118,9 +118,7 @@ test(
     });
     await stop(old);
     cluster.start(0);
-    await until('all servers are voters of the existing cluster', async () => {
-      const rows = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
-      return rows.every((row) => row?.clusterId === clusterId && row.voters.length === 3);
-    });
+    const settled = await cluster.settled();
+    assert.deepEqual([settled.clusterId, settled.voters.length], [clusterId, 3]);
   },
 );

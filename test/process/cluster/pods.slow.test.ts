@@ -126,8 +126,12 @@ class Pods {
   /** Waits until exactly the desired pods are voters. Then checks all earlier writes on each, and adds one. */
   async settled(): Promise<ServerStatus> {
     const ids = this.#ordinals;
-    const isSettled = ({ leaderId, voters, learners, waiting }: ServerStatus): boolean =>
-      leaderId !== null && voters.toSorted().join() === ids.join() && learners.length === 0 && waiting === '';
+    const isSettled = ({ leaderId, voters, learners, waiting, reconfiguring }: ServerStatus): boolean =>
+      leaderId !== null &&
+      !reconfiguring &&
+      voters.toSorted().join() === ids.join() &&
+      learners.length === 0 &&
+      waiting === '';
     const status = await this.until(`the voters are ${ids.join()}`, async () => {
       const all = await this.statuses(ids);
       return all.length === ids.length && all.every(isSettled) && all[0]?.clusterId !== '' && all[0];

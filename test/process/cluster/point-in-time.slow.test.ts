@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import type { Redis } from 'ioredis';
 import { createPrng, type Prng } from '#dist/base/prng.js';
 import { silentReporter } from '#dist/common/reporter.js';
@@ -11,7 +11,6 @@ import { connect, type Client } from '#dist/client/index.js';
 import { decodeRecord } from '#dist/state/format/records.js';
 import { restorable, startBackup, succeeds } from '../../support/continuous-backup.ts';
 import { freePorts } from '../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import {
   assertSameContents,
@@ -117,28 +116,17 @@ async function plainKeysIn(location: string, version: number): Promise<{ version
   );
 }
 
-async function startCluster(t: TestContext, engine: string, portsOf: (id: number) => object) {
-  const views = engine === 'raft' ? null : await PrimaryBackupCluster.create(2, 1, portsOf);
-  const cluster = views?.servers ?? (await ProcessCluster.create(3, {}, portsOf));
-  t.after(() => (views ?? cluster)[Symbol.asyncDispose]());
-  if (views === null) cluster.startAll();
-  await views?.startAll();
-  const settled = async () => {
-    await (views?.inSync() ?? cluster.leader());
-    await cluster.converged();
-  };
-  await settled();
-  return { cluster, settled };
-}
-
 for (const engine of ['raft', 'primary-backup'])
   test(`${engine}, seed ${SEED}: each restored point equals the state at that point`, async (t) => {
     const prng = createPrng(SEED);
     const ports = await freePorts(6);
-    const { cluster, settled } = await startCluster(t, engine, (id) => ({
+    const layout = engine === 'raft' ? 3 : { size: 2, monitors: 1 };
+    const cluster = await ProcessCluster.create(layout, {}, (id) => ({
       RedisPort: ports[id],
       EtcdPort: ports[3 + id],
     }));
+    t.after(() => cluster[Symbol.asyncDispose]());
+    await cluster.launch();
     await using client = await connect({
       servers: cluster.servers.map(({ ClientPort }) => `127.0.0.1:${ClientPort}`),
       timeout: 60_000,
@@ -167,7 +155,8 @@ for (const engine of ['raft', 'primary-backup'])
     const points = [];
     while (faults.length > 0) {
       await faults.splice(prng.below(faults.length), 1)[0]!();
-      await settled();
+      await (cluster.hasMonitors ? cluster.monitors.inSync() : cluster.leader());
+      await cluster.converged();
       const server = prng.below(cluster.ids.length);
       const store = { client, redis: redisClient(t, ports[server]!) };
       await writeRandomly(store, cluster, ports[3 + server]!, prng);

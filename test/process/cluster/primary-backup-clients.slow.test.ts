@@ -6,7 +6,6 @@ import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
 import { kvraft } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { RawSocket } from '../../support/raw-socket.ts';
 import { TextClient } from '../../support/text-client.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
@@ -32,19 +31,14 @@ async function memcached(port: number, requests: string, lines: number): Promise
 test('every protocol forwards or redirects on the primary, backup and spare, before and after a failover', async () => {
   const ports = await freePorts(6);
   const [memcachedPorts, redirectPorts] = [ports.slice(0, 3), ports.slice(3)];
-  await using cluster = await PrimaryBackupCluster.create(3, 1, (id) => ({
+  await using cluster = await ProcessCluster.create({ size: 3, monitors: 1 }, {}, (id) => ({
     MemcachedPort: memcachedPorts[id],
     listen: [`redirect:${redirectPorts[id]}`],
   }));
-  const { servers } = cluster;
-  await cluster.startAll();
-  const { primary } = await cluster.inSync();
+  await cluster.launch();
+  const { primary } = await cluster.monitors.inSync();
   assert.ok(primary !== null);
-  const others = servers.ids.filter((id) => id !== primary);
-  await until('all servers know the primary', async () => {
-    const rows = await Promise.all(servers.ids.map((id) => servers.status(id)));
-    return rows.every((row) => row?.leaderId === primary);
-  });
+  const others = cluster.ids.filter((id) => id !== primary);
 
   for (const id of others) {
     const redirect = redirectPorts[id] ?? 0;
@@ -61,22 +55,22 @@ test('every protocol forwards or redirects on the primary, backup and spare, bef
   assert.match(await ask(redirectPorts[primary] ?? 0, 'set k 0 1\r\nx\r\n'), /^OK \d+$/);
 
   await using db = await connect({
-    servers: servers.servers.map(({ Hostname: host, ClientPort: port }) => ({ host, port })),
+    servers: cluster.servers.map(({ Hostname: host, ClientPort: port }) => ({ host, port })),
     timeout: 60_000,
   });
   await db.append('log', 'one;');
   assert.equal(Buffer.from((await db.putHash('sum', 'a')).previous).toString(), '');
-  await servers.kill('SIGKILL', primary);
+  await cluster.kill('SIGKILL', primary);
   await db.append('log', 'two;');
   // FNV-1a of "a".
   assert.equal(Buffer.from((await db.putHash('sum', 'b')).previous).toString(), '3826002220');
   assert.equal((await db.get('log'))?.string(), 'one;two;');
 
-  const config = ['--config', servers.configFile];
+  const config = ['--config', cluster.configFile];
   assert.match((await kvraft('put', 'from/shell', 'value', ...config)).stdout, /^OK \d+\n$/);
   assert.equal((await kvraft('get', 'from/shell', ...config)).stdout, 'value');
   const { next, cas } = await until('all remaining servers know the new primary', async () => {
-    const rows = await Promise.all(others.map((id) => servers.status(id)));
+    const rows = await Promise.all(others.map((id) => cluster.status(id)));
     const [leader] = new Set(rows.map((row) => row?.leaderId));
     return leader !== undefined &&
       leader !== null &&
@@ -99,28 +93,28 @@ test('a backup of a primary-backup cluster can be restored on either engine', as
   const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   context.after(() => rmSync(folder, { recursive: true, force: true }));
   const file = join(folder, 'all.kvb');
-  await using source = await PrimaryBackupCluster.create(2, 1);
-  await source.startAll();
-  const from = ['--config', source.servers.configFile];
+  await using source = await ProcessCluster.create({ size: 2, monitors: 1 });
+  await source.launch();
+  const from = ['--config', source.configFile];
   for (const key of ['a', 'b']) await kvraft('put', key, `value of ${key}`, ...from);
   const taken = await kvraft('backup', file, ...from);
   assert.equal(taken.code, 0, taken.stderr);
   assert.match(taken.stderr, /^backed up 2 keys /m);
 
-  await using same = await PrimaryBackupCluster.create(2, 1);
-  await same.startAll();
+  await using same = await ProcessCluster.create({ size: 2, monitors: 1 });
+  await same.launch();
   await using raft = await ProcessCluster.create(1);
   raft.startAll();
   await raft.leader();
-  for (const { configFile } of [same.servers, raft]) {
+  for (const { configFile } of [same, raft]) {
     const restored = await kvraft('restore', file, '--config', configFile);
     assert.equal(restored.code, 0, restored.stderr);
     assert.equal((await kvraft('get', 'b', '--config', configFile)).stdout, 'value of b');
   }
   // The restored data survives the loss of the primary.
-  const { primary } = await same.inSync();
-  await same.servers.kill('SIGKILL', primary ?? 0);
-  const after = ['--config', same.servers.configFile];
+  const { primary } = await same.monitors.inSync();
+  await same.kill('SIGKILL', primary ?? 0);
+  const after = ['--config', same.configFile];
   assert.equal((await kvraft('get', 'a', ...after)).stdout, 'value of a');
   assert.equal((await kvraft('restore', file, '--prefix', '', ...after)).code, 0);
 });

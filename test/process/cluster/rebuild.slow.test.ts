@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ProcessCluster, until } from '../../support/processes.ts';
@@ -9,12 +9,11 @@ const MIB = 1024 * 1024;
 
 test('a server that lost its data is refused, and rejoins with --rebuild under load', async () => {
   await using cluster = await ProcessCluster.create(3, { logBytesMax: MIB });
-  cluster.startAll();
-  const leader = await cluster.leader();
+  const { id: leader } = await cluster.launch();
   const lost = cluster.ids.find((id) => id !== leader) ?? 0;
   await using workload = new Workload(cluster, { writers: 2, readers: 1 });
   await cluster.kill('SIGKILL', lost);
-  rmSync(join(cluster.folder, 'data', `server-${lost}`), { recursive: true });
+  cluster.wipe(`server-${lost}`);
   cluster.start(lost);
   await until('the server logs why it was refused', async () =>
     cluster.logs.get(lost)?.includes('different data directory than the one its cluster knows'),
@@ -39,8 +38,7 @@ test('a server that lost its data is refused, and rejoins with --rebuild under l
   await until('the rebuilt server forms a quorum', async () => workload.writesAcknowledged >= goal);
   cluster.start(leader);
   await workload.stop();
-  await cluster.up();
-  await cluster.leader();
+  await cluster.settled();
   for (const id of cluster.ids) await workload.verify(id);
   assert.deepEqual(workload.violations, []);
   await cluster.converged();
@@ -48,10 +46,7 @@ test('a server that lost its data is refused, and rejoins with --rebuild under l
 
 test('a rebuild gives up and keeps the data if a member that the quorum needs stays silent', async () => {
   await using cluster = await ProcessCluster.create(3);
-  cluster.startAll();
-  await cluster.leader();
-  // Server 2 counts as a member with data only once it has applied the first entries.
-  await cluster.converged();
+  await cluster.launch();
   await cluster.kill('SIGKILL', 0);
   cluster.signal('SIGSTOP', 1);
   cluster.startRebuild(0);

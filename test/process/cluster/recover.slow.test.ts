@@ -13,7 +13,7 @@ import { commandIn, kvraftIn, type CommandResult } from '../../support/command.t
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { RELEASE_6, releasedBuild, whyNotBuildable } from '../../support/released.ts';
-import { asAdmin, SecureCluster } from '../../support/secure-cluster.ts';
+import { asAdmin, connectSecurely, startSecure } from '../../support/secure-cluster.ts';
 
 const FAR = 2 ** 40;
 
@@ -57,78 +57,76 @@ function killedAtTheEnd({ folder }: ProcessCluster): Record<string, string> {
 }
 
 test('a lagging survivor repeats no version, and the old majority stops serving when it returns', async () => {
-  await using cluster = await SecureCluster.create();
-  const { servers } = cluster;
-  await cluster.start();
-  const { clusterId } = await servers.converged();
-  await expect(run(servers, 'recover 0 --yes'), 2, /reaches a quorum/);
+  await using cluster = await startSecure();
+  const { clusterId } = await cluster.converged();
+  await expect(run(cluster, 'recover 0 --yes'), 2, /reaches a quorum/);
   const ask = askAt({
     host: '127.0.0.1',
-    port: servers.address(0).LogPort,
-    tls: servers.tls,
-    secret: servers.secret,
+    port: cluster.address(0).LogPort,
+    tls: cluster.tls,
+    secret: cluster.secret,
   });
   assert.deepEqual(await ask({ ask: 'recover', clusterId }), { refusal: 'the server reaches a quorum' });
 
-  await servers.kill('SIGKILL', 0);
+  await cluster.kill('SIGKILL', 0);
   await expect(
-    run(servers, 'recover 0 --yes', { KVRAFT_CLUSTER_SECRET: 'x'.repeat(32) }),
+    run(cluster, 'recover 0 --yes', { KVRAFT_CLUSTER_SECRET: 'x'.repeat(32) }),
     2,
     /refused the connection/,
   );
-  await expect(run(servers, 'put lost value --timeout 25s', asAdmin), 0, /^/);
-  const { version: lostVersion } = await servers.converged();
-  await servers.kill('SIGKILL', 1);
-  await expect(run(servers, 'recover 0 --yes'), 2, /without losing a write: start server 0/);
-  await servers.kill('SIGKILL', 2);
+  await expect(run(cluster, 'put lost value --timeout 25s', asAdmin), 0, /^/);
+  const { version: lostVersion } = await cluster.converged();
+  await cluster.kill('SIGKILL', 1);
+  await expect(run(cluster, 'recover 0 --yes'), 2, /without losing a write: start server 0/);
+  await cluster.kill('SIGKILL', 2);
 
-  const identity = (): string => readFileSync(join(servers.folder, 'data/server-0/identity.json'), 'utf8');
+  const identity = (): string => readFileSync(join(cluster.folder, 'data/server-0/identity.json'), 'utf8');
   const before = identity();
-  await expect(run(servers, 'recover 0 --yes', { KVRAFT_PATH: 'elsewhere' }), 2, /KVRAFT_PATH/);
-  await expect(run(servers, 'recover 0'), 2, /confirm with --yes/);
-  await expect(run(servers, 'recover 0 --dry-run --yes'), 0, /Server 2 does not respond/);
+  await expect(run(cluster, 'recover 0 --yes', { KVRAFT_PATH: 'elsewhere' }), 2, /KVRAFT_PATH/);
+  await expect(run(cluster, 'recover 0'), 2, /confirm with --yes/);
+  await expect(run(cluster, 'recover 0 --dry-run --yes'), 0, /Server 2 does not respond/);
   assert.equal(identity(), before);
-  assert.equal((await run(servers, 'recover 0 --yes', killedAtTheEnd(servers))).signal, 'SIGKILL');
-  await expect(run(servers, 'recover 0'), 0, /interrupted[^]*Recovered server 0/);
-  await expect(run(servers, 'recover 0 --yes'), 0, /needs no recovery/);
+  assert.equal((await run(cluster, 'recover 0 --yes', killedAtTheEnd(cluster))).signal, 'SIGKILL');
+  await expect(run(cluster, 'recover 0'), 0, /interrupted[^]*Recovered server 0/);
+  await expect(run(cluster, 'recover 0 --yes'), 0, /needs no recovery/);
 
   // The old majority has a leader before it meets the new cluster.
-  servers.start(1, 2);
-  await servers.leader();
-  servers.start(0);
-  await using db = await cluster.connect(0);
-  const term = (await servers.status(0))?.term;
+  cluster.start(1, 2);
+  await cluster.leader();
+  cluster.start(0);
+  await using db = await connectSecurely(cluster, 0);
+  const term = (await cluster.status(0))?.term;
   assert.notEqual(db.clusterId, clusterId);
   for (const id of [1, 2])
     await until('the old server stops serving', async () =>
-      (await servers.status(id))?.waiting.includes('kvraft recover'),
+      (await cluster.status(id))?.waiting.includes('kvraft recover'),
     );
-  const { tls } = JSON.parse(readFileSync(servers.configFile, 'utf8')) as { tls: { ca: string } };
-  const old = `--servers 127.0.0.1:${servers.address(1).ClientPort} --ca ${tls.ca}`;
-  await expect(run(servers, `backup --stale ${old} old.kvb`, asAdmin), 0, /backed up 1 key/);
+  const { tls } = JSON.parse(readFileSync(cluster.configFile, 'utf8')) as { tls: { ca: string } };
+  const old = `--servers 127.0.0.1:${cluster.address(1).ClientPort} --ca ${tls.ca}`;
+  await expect(run(cluster, `backup --stale ${old} old.kvb`, asAdmin), 0, /backed up 1 key/);
   assert.equal(
     await askAt({
       host: '127.0.0.1',
-      port: servers.address(1).LogPort,
-      tls: servers.tls,
-      secret: servers.secret,
+      port: cluster.address(1).LogPort,
+      tls: cluster.tls,
+      secret: cluster.secret,
     })({ ask: 'serving' }),
     false,
   );
-  await expect(run(servers, 'recover 1 --yes'), 2, /already recovered/);
+  await expect(run(cluster, 'recover 1 --yes'), 2, /already recovered/);
   assert.equal(await db.get('lost'), null);
   await db.put('new', 'value');
   const { version = 0 } = (await db.get('new')) ?? {};
   assert.ok(version > lostVersion + FAR && version < 2 * FAR, 'the versions were raised exactly once');
-  assert.equal((await servers.status(0))?.term, term);
+  assert.equal((await cluster.status(0))?.term, term);
 
   for (const id of [2, 1]) {
-    await servers.kill('SIGKILL', id);
-    servers.startRebuild(id);
-    await hasVoters(servers, id, 4 - id);
+    await cluster.kill('SIGKILL', id);
+    cluster.startRebuild(id);
+    await hasVoters(cluster, id, 4 - id);
   }
-  await cluster.whole();
-  assert.deepEqual((await servers.status(1))?.formerClusterIds, [clusterId]);
+  await cluster.settled({ ids: cluster.ids });
+  assert.deepEqual((await cluster.status(1))?.formerClusterIds, [clusterId]);
 });
 
 test('a server that stops during a request for its recovery does not audit one', async () => {
@@ -193,31 +191,28 @@ test('a read replica with the newest log is recovered, although no configuration
 });
 
 test('after the loss of the only monitor, an empty server does not become the primary', async () => {
-  await using cluster = await SecureCluster.create(1);
-  const { servers, views } = cluster;
-  assert.ok(views !== null);
-  await cluster.start();
-  await expect(run(servers, 'put kept value', asAdmin), 0, /^/);
-  await expect(run(servers, 'recover 2 --yes'), 2, /reaches a quorum/);
-  await views.killMonitors(0);
-  await servers.kill('SIGKILL', 0, 1, 2);
+  await using cluster = await startSecure({ monitors: 1 });
+  await expect(run(cluster, 'put kept value', asAdmin), 0, /^/);
+  await expect(run(cluster, 'recover 2 --yes'), 2, /reaches a quorum/);
+  await cluster.monitors.kill(0);
+  await cluster.kill('SIGKILL', 0, 1, 2);
   cluster.wipe('monitor-0', 'server-0');
-  await expect(run(servers, 'recover 1 --yes'), 0, /every monitor once with --rebuild/);
-  await expect(run(servers, 'recover 1 --yes'), 0, /needs no recovery/);
-  servers.startAll();
-  await servers.up();
+  await expect(run(cluster, 'recover 1 --yes'), 0, /every monitor once with --rebuild/);
+  await expect(run(cluster, 'recover 1 --yes'), 0, /needs no recovery/);
+  cluster.startAll();
+  await cluster.up();
   await until('the empty server has met the old one', async () =>
-    /"peer":2,.*connected to a server/.test(servers.logs.get(0) ?? ''),
+    /"peer":2,.*connected to a server/.test(cluster.logs.get(0) ?? ''),
   );
-  assert.equal((await run(servers, 'monitor --rebuild', killedAtTheEnd(servers))).signal, 'SIGKILL');
-  await expect(run(servers, 'monitor'), 2, /with --rebuild again/);
-  views.startMonitor(0, '--rebuild');
-  assert.equal((await views.inSync()).primary, 1);
+  assert.equal((await run(cluster, 'monitor --rebuild', killedAtTheEnd(cluster))).signal, 'SIGKILL');
+  await expect(run(cluster, 'monitor'), 2, /with --rebuild again/);
+  cluster.monitors.startWith(0, '--rebuild');
+  assert.equal((await cluster.monitors.inSync()).primary, 1);
   await until('the new backup has rejected the old server', async () =>
-    /server 2 belongs to/.test(servers.logs.get(0) ?? ''),
+    /server 2 belongs to/.test(cluster.logs.get(0) ?? ''),
   );
-  await servers.kill('SIGKILL', 1);
-  await using db = await cluster.connect(0);
+  await cluster.kill('SIGKILL', 1);
+  await using db = await connectSecurely(cluster, 0);
   assert.equal((await db.get('kept'))?.string(), 'value');
 });
 

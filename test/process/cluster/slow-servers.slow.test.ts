@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { freePorts } from '../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
 import { EtcdClient } from '../../support/server/protocols/etcd/etcd.ts';
 import { RawRedis } from '../../support/server/protocols/redis/redis.ts';
@@ -32,13 +31,9 @@ test('a throttled leader hands over without failing a write', async () => {
 });
 
 test('a throttled primary hands over without failing a write', async () => {
-  await using cluster = await PrimaryBackupCluster.create(3, 1, undefined, HANDOVER);
-  await cluster.startAll();
-  const primary = await until(
-    'the primary is known',
-    async () => (await cluster.servers.status(0))?.leaderId,
-  );
-  await checkHandover(cluster.servers, primary);
+  await using cluster = await ProcessCluster.create({ size: 3, monitors: 1 }, HANDOVER);
+  const { id: primary } = await cluster.launch();
+  await checkHandover(cluster, primary);
 });
 
 test('requests and connections outlast a failover on slow disks', { skip: cannotSlowDisks() }, async (t) => {

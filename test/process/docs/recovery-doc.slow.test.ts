@@ -13,15 +13,14 @@ import { commandIn } from '../../support/command.ts';
 import { restorable } from '../../support/continuous-backup.ts';
 import { plantBug, POISON, supervise, untilStopped } from '../../support/faults/fatal-requests.ts';
 import { platforms } from '../../support/platforms.ts';
-import { freePorts } from '../../support/ports.ts';
 import { blocksOf, readDocument } from '../../support/printed-session.ts';
-import { executableOf, until } from '../../support/processes.ts';
+import { executableOf, until, type ProcessCluster } from '../../support/processes.ts';
 import { withoutBullMq } from '../../support/queue-application.ts';
 import { root } from '../../support/root.ts';
-import { asAdmin, SecureCluster } from '../../support/secure-cluster.ts';
+import { asAdmin, connectSecurely, startSecure } from '../../support/secure-cluster.ts';
 
 interface Stage {
-  readonly cluster: SecureCluster;
+  readonly cluster: ProcessCluster;
   /** Runs the section's next block, and returns its output. `examples` maps example values in it to the real ones. */
   readonly runBlock: (examples?: Readonly<Record<string, string>>) => Promise<string>;
 }
@@ -38,7 +37,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
   'Keys were deleted by mistake': {
     async play({ cluster, runBlock }) {
       await run(cluster, 'kvraft backup monday.kvb');
-      await using db = await cluster.connect(0);
+      await using db = await connectSecurely(cluster, 0);
       const before = await db.get('users/ada');
       await db.delete('users/ada');
       await db.put('users/new', 'newer');
@@ -57,7 +56,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       await using mail = new MailApplication(cluster);
       await redis('MSET sess:a old sess:b old');
       await mail.add('old');
-      const { version } = await cluster.servers.converged();
+      const { version } = await cluster.converged();
       await redis('FLUSHALL');
       assert.match(await runBlock(), /FLUSHALL by ada[^]*would create/);
       await runBlock();
@@ -80,42 +79,41 @@ const scenarios: Readonly<Record<string, Scenario>> = {
   },
   'A server is lost': {
     async play({ cluster, runBlock }) {
-      await cluster.servers.kill('SIGKILL', 2);
+      await cluster.kill('SIGKILL', 2);
       cluster.wipe('server-2');
-      await cluster.servers.leader();
+      await cluster.leader();
       await runBlock();
     },
   },
   'A monitor is lost': {
     monitors: 3,
     async play({ cluster, runBlock }) {
-      await cluster.views?.killMonitors(2);
+      await cluster.monitors.kill(2);
       cluster.wipe('monitor-2');
-      await cluster.views?.inSync();
+      await cluster.monitors.inSync();
       await runBlock();
-      await until('the monitor has the views', async () => (await cluster.views?.monitorStatus(2))?.inSync);
+      await until('the monitor has the views', async () => (await cluster.monitors.status(2))?.inSync);
     },
   },
   'A request crashes the servers': {
     async play({ cluster, runBlock }) {
-      const { servers } = cluster;
-      plantBug(servers, 'heap');
-      for (const id of servers.ids) servers.configure(id, { auditLog: { file: `audit-${id}.log` } });
-      await servers.kill('SIGTERM', ...servers.ids);
-      using _ = supervise(servers);
-      await cluster.whole();
+      plantBug(cluster, 'heap');
+      for (const id of cluster.ids) cluster.configure(id, { auditLog: { file: `audit-${id}.log` } });
+      await cluster.kill('SIGTERM', ...cluster.ids);
+      using _ = supervise(cluster);
+      await cluster.settled({ ids: cluster.ids });
       const tokens = await createTokens(cluster);
-      const { folder: cwd } = servers;
+      const { folder: cwd } = cluster;
       // The value makes it a sliced command.
       const request = ['XADD', 'jobs\u001b[2J', `${POISON}-1`, ...Array(12).fill('x'.repeat(120_000))];
-      const pids = (): string => servers.ids.map((id) => servers.pid(id)).join();
+      const pids = (): string => cluster.ids.map((id) => cluster.pid(id)).join();
       const before = pids();
       using client = commandIn({ cwd, env: asAdmin }, 'redis', '--timeout', '2m', ...request);
       await until('the request has crashed a server', async () => pids() !== before, 90_000);
       client.process.kill('SIGKILL');
-      await untilStopped(servers);
+      await untilStopped(cluster);
       const named = /request \d+:1:1 \(xadd, key "redis\/0\/jobs\\x1b\[2J", user "ada"\)/;
-      const login = ['--servers', `127.0.0.1:${servers.address(0).ClientPort}`, '--ca', cluster.ca];
+      const login = ['--servers', `127.0.0.1:${cluster.address(0).ClientPort}`, '--ca', cluster.ca];
       const statusWith = async (KVRAFT_TOKEN: string): Promise<string> => {
         const { stdout, stderr } = await commandIn(
           { cwd, env: { KVRAFT_TOKEN } },
@@ -129,14 +127,14 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       assert.match(hidden, /\[fatal-request\]/);
       assert.doesNotMatch(hidden, /xadd|jobs|ada/);
       assert.match(await runBlock(), named);
-      const audit = servers.ids.map((id) => readFileSync(join(cwd, `audit-${id}.log`), 'utf8')).join('');
+      const audit = cluster.ids.map((id) => readFileSync(join(cwd, `audit-${id}.log`), 'utf8')).join('');
       const actions = audit.match(/(?<="action":")(skip-entry|rebuild)(?=")/g) ?? [];
       assert.deepEqual(actions.toSorted(), ['rebuild', 'rebuild', 'skip-entry']);
     },
   },
   'A majority is lost': {
     async play({ cluster, runBlock }) {
-      await cluster.servers.kill('SIGKILL', 1, 2);
+      await cluster.kill('SIGKILL', 1, 2);
       cluster.wipe('server-1');
       assert.match(await runBlock(), /are lost[^]*Type "recover"[^]*Recovered server 0/);
       await runBlock();
@@ -145,24 +143,23 @@ const scenarios: Readonly<Record<string, Scenario>> = {
   'The primary and the backup are lost': {
     monitors: 3,
     async play({ cluster, runBlock }) {
-      const { servers, views } = cluster;
-      await servers.kill('SIGKILL', 0, 1);
+      await cluster.kill('SIGKILL', 0, 1);
       cluster.wipe('server-0');
-      await until('the view service waits', async () => Boolean((await views?.service())?.waiting));
+      await until('the view service waits', async () => Boolean((await cluster.monitors.service())?.waiting));
       await runBlock();
-      await views?.killMonitors(0, 1, 2);
+      await cluster.monitors.kill(0, 1, 2);
       await runBlock();
-      await until('server 2 is the primary', async () => (await servers.status(2))?.role === 'primary');
+      await until('server 2 is the primary', async () => (await cluster.status(2))?.role === 'primary');
       await runBlock();
     },
   },
   'All servers are lost': {
     async play({ cluster, runBlock }) {
       const stored = await backUpContinuously(cluster);
-      await cluster.servers.kill('SIGKILL', 0, 1, 2);
+      await cluster.kill('SIGKILL', 0, 1, 2);
       cluster.wipe('server-0', 'server-1', 'server-2');
       await runBlock();
-      await cluster.servers.leader();
+      await cluster.leader();
       await runBlock(IN_DIRECTORY);
       await stored();
     },
@@ -190,18 +187,18 @@ class MailApplication {
   readonly #processed: string[] = [];
   #worker: InstanceType<BullMq['Worker']> | undefined;
 
-  constructor({ servers, ca }: SecureCluster) {
-    const { RedisPort: port } = servers.address(0) as { RedisPort?: number };
+  constructor(cluster: ProcessCluster) {
+    const [port] = cluster.ports('RedisPort');
     const login = { username: asAdmin.KVRAFT_USER, password: asAdmin.KVRAFT_PASSWORD };
-    const connection = { host: '127.0.0.1', port, tls: { ca: readFileSync(ca, 'utf8') }, ...login };
+    const connection = { host: '127.0.0.1', port, tls: { ca: readFileSync(cluster.ca, 'utf8') }, ...login };
     this.#options = { connection };
     this.#queue = new this.#library.Queue('mail', this.#options);
-    symlinkSync(join(platforms, 'node_modules'), join(servers.folder, 'node_modules'));
+    symlinkSync(join(platforms, 'node_modules'), join(cluster.folder, 'node_modules'));
     writeFileSync(
-      join(servers.folder, 'connection.mjs'),
+      join(cluster.folder, 'connection.mjs'),
       `export const connection = ${JSON.stringify(connection)};`,
     );
-    writeFileSync(join(servers.folder, 'requeue.mjs'), blocksOf(manual, 'js')[0] ?? '');
+    writeFileSync(join(cluster.folder, 'requeue.mjs'), blocksOf(manual, 'js')[0] ?? '');
   }
 
   /** Adds a job of each kind, and one with an ID of its own. */
@@ -227,8 +224,8 @@ class MailApplication {
   }
 }
 
-async function createTokens(cluster: SecureCluster): Promise<{ admin: string; guest: string }> {
-  await using db = await cluster.connect(0);
+async function createTokens(cluster: ProcessCluster): Promise<{ admin: string; guest: string }> {
+  await using db = await connectSecurely(cluster, 0);
   await db.access.setUser('guest', { roles: [] });
   return {
     admin: (await db.access.createToken('ada')).token,
@@ -239,16 +236,15 @@ async function createTokens(cluster: SecureCluster): Promise<{ admin: string; gu
 const IN_DIRECTORY = { 'ssh://10.0.0.20/var/lib/kvraft-backups/': 'archive' };
 
 /** Starts a backup as a user with only the backup permission. Returns a function that waits until it has caught up. */
-async function backUpContinuously(cluster: SecureCluster): Promise<() => Promise<unknown>> {
-  const { servers } = cluster;
+async function backUpContinuously(cluster: ProcessCluster): Promise<() => Promise<unknown>> {
   const env = { KVRAFT_USER: 'backup', KVRAFT_PASSWORD: 'the password for backups' };
   await run(cluster, 'kvraft role set backup --backup');
-  await using db = await cluster.connect(0);
+  await using db = await connectSecurely(cluster, 0);
   await db.access.setUser(env.KVRAFT_USER, { roles: ['backup'], password: env.KVRAFT_PASSWORD });
-  const location = join(servers.folder, 'archive');
+  const location = join(cluster.folder, 'archive');
   mkdirSync(location);
-  servers.adopt(commandIn({ cwd: servers.folder, env }, 'backup', '--continuous', location));
-  const stored = async () => restorable(location, (await servers.converged()).version);
+  cluster.adopt(commandIn({ cwd: cluster.folder, env }, 'backup', '--continuous', location));
+  const stored = async () => restorable(location, (await cluster.converged()).version);
   await stored();
   return stored;
 }
@@ -266,12 +262,12 @@ const sections = new Map(
 );
 
 /** Starts a server or a monitor, or runs any other command to its end in a terminal. */
-async function run({ servers, views }: SecureCluster, line: string): Promise<string> {
+async function run(cluster: ProcessCluster, line: string): Promise<string> {
   const [, name, id, ...options] = line.split(' ');
-  if (name === 'server') servers.startWith(Number(id), ...options);
-  if (name === 'monitor') views?.startMonitor(Number(id), ...options);
+  if (name === 'server') cluster.startWith(Number(id), ...options);
+  if (name === 'monitor') cluster.monitors.startWith(Number(id), ...options);
   if (name === 'server' || name === 'monitor') return '';
-  const { folder: cwd } = servers;
+  const { folder: cwd } = cluster;
   const env = { ...process.env, ...asAdmin, HOME: cwd, PATH: `${cwd}/bin:${process.env['PATH']}` };
   const running = promisify(execFile)('script', ['-qec', line, '/dev/null'], { cwd, env, timeout: 120_000 });
   if (name === 'recover') running.child.stdin?.write('recover\n');
@@ -289,17 +285,15 @@ test('every section with commands has a scenario', () => {
   assert.doesNotMatch(manual, /^ +```/m, 'an indented block would not be run');
 });
 
-for (const [heading, { monitors, usesBullMq, play }] of Object.entries(scenarios)) {
+for (const [heading, { monitors = 0, usesBullMq, play }] of Object.entries(scenarios)) {
   const skip =
     (process.platform !== 'linux' && 'needs script from util-linux') ||
     (usesBullMq === true && withoutBullMq);
   test(heading, { skip }, async () => {
-    const ports = usesBullMq && (await freePorts(3));
-    await using cluster = await SecureCluster.create(monitors, ports && ((id) => ({ RedisPort: ports[id] })));
-    installCommand(join(cluster.servers.folder, 'bin'));
-    await cluster.start();
+    await using cluster = await startSecure({ monitors, ports: usesBullMq ? ['RedisPort'] : [] });
+    installCommand(join(cluster.folder, 'bin'));
     await run(cluster, 'kvraft put users/ada Ada');
-    await cluster.whole();
+    await cluster.settled();
 
     const blocks = [...(sections.get(heading) ?? [])];
     const runBlock: Stage['runBlock'] = async (examples = {}) => {
@@ -312,8 +306,8 @@ for (const [heading, { monitors, usesBullMq, play }] of Object.entries(scenarios
     await play({ cluster, runBlock });
     assert.deepEqual(blocks, [], 'all blocks have run');
 
-    await cluster.whole();
-    await using db = await cluster.connect(1);
+    await cluster.settled({ ids: cluster.ids });
+    await using db = await connectSecurely(cluster, 1);
     assert.equal((await db.get('users/ada'))?.string(), 'Ada');
     await db.put('users/grace', 'Grace');
     assert.equal((await db.access.list()).isOn, true);

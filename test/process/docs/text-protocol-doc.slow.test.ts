@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { textDialectNames } from '#dist/server/protocols/text/wire/text-dialects.js';
 import { freePorts } from '../../support/ports.ts';
 import { blocksOf, exchangesOf, play, readDocument } from '../../support/printed-session.ts';
-import { ProcessCluster, until } from '../../support/processes.ts';
+import { ProcessCluster } from '../../support/processes.ts';
 
 const document = readDocument('text-protocol.md');
 
@@ -28,20 +28,7 @@ test('the documented sessions get the documented replies in every dialect', asyn
     ),
   }));
   for (const { Id, ClientPort } of printed) ports.set(ClientPort, cluster.address(Id).ClientPort);
-  cluster.startAll();
-  await cluster.leader();
-  const { id: leader } = await until(
-    'all servers follow one leader and have applied its entries',
-    async () => {
-      const rows = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
-      const leading = rows.find((row) => row?.role === 'leader');
-      if (!leading || leading.clusterId === '') return null;
-      return (
-        rows.every((row) => row?.leaderId === leading.id && row.lastApplied === leading.commitIndex) &&
-        leading
-      );
-    },
-  );
+  const { id: leader } = await cluster.launch();
   // Server 0 is the leader in the documentation, so swap it with the actual leader.
   const here = (id: number): number => (id === 0 ? leader : id === leader ? 0 : id);
   const portHere = (port: number): number => ports.get(port - (port % 100) + here(port % 100)) ?? 0;

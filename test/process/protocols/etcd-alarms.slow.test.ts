@@ -1,13 +1,7 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { openTls } from '#dist/common/tls/open-tls.js';
-import { Authority } from '../../support/common/tls/authority.ts';
 import { kvraft } from '../../support/command.ts';
-import { freePorts } from '../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { bytesOf, EtcdClient } from '../../support/server/protocols/etcd/etcd.ts';
 
@@ -36,22 +30,15 @@ async function leaderOf(cluster: ProcessCluster): Promise<number> {
 
 for (const engine of ['raft', 'primary-backup']) {
   test(`${engine}: with users and TLS, alarms apply on every server and outlast the leader`, async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'kvraft-alarms-'));
-    t.after(() => rmSync(folder, { recursive: true }));
-    const tls = await (await Authority.create(folder)).issue('server', { hosts: ['127.0.0.1'] });
-    const ports = await freePorts(3);
-    const config = { tls, etcdMemberPrefix: 'store' };
-    const portOf = (id: number): object => ({ EtcdPort: ports[id] });
-    await using started = await (engine === 'raft'
-      ? ProcessCluster.create(3, config, portOf)
-      : PrimaryBackupCluster.create(2, 1, portOf, config));
-    const cluster = started instanceof ProcessCluster ? started : started.servers;
-    cluster.tls = await openTls(tls);
-    await started.startAll();
-    await cluster.up();
-    const leaderId = await leaderOf(cluster);
+    const layout = engine === 'raft' ? { size: 3 } : { size: 2, monitors: 1 };
+    await using cluster = await ProcessCluster.create(
+      { ...layout, tls: true, ports: ['EtcdPort'] },
+      { etcdMemberPrefix: 'store' },
+    );
+    const ports = cluster.ports('EtcdPort');
+    const { id: leaderId } = await cluster.launch();
     const [leader, other] = [leaderId, leaderId === 0 ? 1 : 0].map(
-      (id) => new EtcdClient(ports[id]!, readFileSync(tls.ca)),
+      (id) => new EtcdClient(ports[id]!, readFileSync(cluster.ca)),
     ) as [EtcdClient, EtcdClient];
     t.after(() => [leader, other].forEach((client) => client.close()));
 

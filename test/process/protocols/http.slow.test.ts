@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { test } from 'node:test';
 import { freePorts } from '../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { blocksOf, readDocument, runCommands } from '../../support/printed-session.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 
@@ -120,8 +119,10 @@ test('a server exposes Prometheus metrics, and the same status as kvraft status'
 
 test('the primary and the backup both serve HTTP', async () => {
   const ports = await freePorts(2);
-  await using cluster = await PrimaryBackupCluster.create(2, 1, (id) => ({ HttpPort: ports[id] }));
-  await cluster.startAll();
+  await using cluster = await ProcessCluster.create({ size: 2, monitors: 1 }, {}, (id) => ({
+    HttpPort: ports[id],
+  }));
+  await cluster.launch();
   for (const port of ports) {
     const url = `http://127.0.0.1:${port}`;
     await until('the server is ready', async () => (await fetch(`${url}/readyz`)).ok);

@@ -17,12 +17,6 @@ async function writeMany(raw: RawSocket, prefix: string): Promise<void> {
   });
 }
 
-const stateStored = (cluster: ProcessCluster): Promise<true> =>
-  until('all servers have their state on disk', async () => {
-    const rows = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
-    return rows.every((row) => row?.unflushedBytes === 0) ? (true as const) : null;
-  });
-
 const allSay = (cluster: ProcessCluster, text: RegExp): Promise<boolean> =>
   until(`all servers log ${String(text)}`, async () =>
     cluster.ids.every((id) => text.test(cluster.logs.get(id) ?? '')),
@@ -44,7 +38,7 @@ async function fillWithSilence(clientThreads: number): Promise<void> {
     ports.flatMap((port) => Array.from({ length: 330 }, () => RawSocket.connect(port))),
   );
   await writeMany(client, 'a');
-  await stateStored(cluster);
+  await cluster.settled();
   assert.equal(cluster.running.length, 3, 'no server exited');
   await allSay(cluster, /refusing new clients: .* open-file limit of this process is 330/);
   for (const socket of silent) socket[Symbol.dispose]();
@@ -64,7 +58,7 @@ test(
     cluster.startAll();
     using client = await RawSocket.connect(cluster.address(await cluster.leader()).ClientPort);
     await writeMany(client, 'a');
-    await stateStored(cluster);
+    await cluster.settled();
     const pids = await Promise.all(cluster.ids.map(async (id) => (await cluster.status(id))?.pid));
     const limit = (files: string): void => {
       for (const pid of pids) execFileSync('prlimit', ['--pid', String(pid), `--nofile=${files}:`]);
@@ -75,8 +69,7 @@ test(
     limit('1000');
     await allSay(cluster, /accepting writes again/);
     await writeMany(client, 'c');
-    await stateStored(cluster);
-    assert.equal((await cluster.converged()).keys, 3 * MANY_KEYS);
+    assert.equal((await cluster.settled()).keys, 3 * MANY_KEYS);
     assert.equal(cluster.running.length, 3, 'no server exited');
   },
 );

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CLOSED, RawRedis } from '../../support/server/protocols/redis/redis.ts';
 import { freePorts } from '../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 
 /** Uses everything that involves a second server. */
@@ -57,9 +56,10 @@ test('two Raft servers with client threads share their Redis clients, channels a
 
 test('a primary and its backup share their Redis clients, channels and keys', async () => {
   const ports = await freePorts(2);
-  await using cluster = await PrimaryBackupCluster.create(2, 1, (id) => ({ listen: [`redis:${ports[id]}`] }));
-  await cluster.startAll();
-  await cluster.inSync();
+  await using cluster = await ProcessCluster.create({ size: 2, monitors: 1 }, {}, (id) => ({
+    listen: [`redis:${ports[id]}`],
+  }));
+  await cluster.launch();
   await useTwoServers(ports, 'kvraft');
 });
 

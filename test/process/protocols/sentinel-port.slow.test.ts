@@ -12,7 +12,6 @@ import { readConfig } from '#dist/server/config/config.js';
 import { Authority } from '../../support/common/tls/authority.ts';
 import { kvraft } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { RELEASE_6, releasedBuild, whyNotBuildable } from '../../support/released.ts';
 import { CLOSED, RawRedis } from '../../support/server/protocols/redis/redis.ts';
@@ -106,12 +105,12 @@ test('a removed server closes its connections instead of naming itself as the ma
 
 test('the backup and the spare are the replicas of a primary', async (t) => {
   const ports = await freePorts(6);
-  await using cluster = await PrimaryBackupCluster.create(3, 1, (id) => ({
+  await using cluster = await ProcessCluster.create({ size: 3, monitors: 1 }, {}, (id) => ({
     RedisPort: ports[id],
     SentinelPort: ports[3 + id],
   }));
-  await cluster.startAll();
-  const { primary } = await cluster.inSync();
+  await cluster.launch();
+  const { primary } = await cluster.monitors.inSync();
   await replies(ports[primary!]!, 'INFO replication', /role:master connected_slaves:2 /);
   const [writer, reader] = clientsOf(t, ports.slice(3));
   assert.deepEqual(

@@ -1,5 +1,4 @@
 /** Interfaces whose requests go through several protocols. */
-import { until } from '../../support/processes.ts';
 import { commands } from './commands.ts';
 import { etcdGateway } from './etcd.ts';
 import { http } from './http.ts';
@@ -55,11 +54,7 @@ export async function openOwnCluster(
   moreListeners: readonly string[] = [],
 ): Promise<Answering<Step>> {
   const subject = await Subject.start(build, moreListeners);
-  const { cluster } = subject;
-  await until('the cluster has its version', async () => {
-    const all = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
-    return all.every((status) => status?.upgrade === '');
-  });
+  await subject.cluster.settled();
   await subject.reset();
   const steps = openSteps(subject);
   return {

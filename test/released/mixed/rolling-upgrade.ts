@@ -7,18 +7,18 @@ import { exitCodes } from '#dist/common/exit-codes.js';
 import { connect } from '#dist/client/index.js';
 import type { Operation } from '#dist/verification/linearizability/index.js';
 import { kvraft, Program, type CommandResult } from '../../support/command.ts';
-import { executableOf, until } from '../../support/processes.ts';
+import { executableOf, until, type ProcessCluster } from '../../support/processes.ts';
 import { releasedBuild, type Released } from '../../support/released.ts';
 import { checkFilled, fill } from './filled-keys.ts';
 import { Load } from './load.ts';
-import { MixedCluster, type Engine } from './mixed-cluster.ts';
+import { changeBuild, rejoin, startMixed, type Engine } from './mixed-cluster.ts';
 import { nowMs } from './player.ts';
 
 const today = join(import.meta.dirname, '..', '..', '..', '..');
 const WRITERS_EACH = 3;
 
 interface Stage {
-  readonly cluster: MixedCluster;
+  readonly cluster: ProcessCluster;
   /** The release that the cluster starts at, and the directory of its build. */
   readonly release: number;
   readonly released: string;
@@ -41,7 +41,7 @@ interface Plan {
 
 const change = (id: number, to: 'today' | 'released'): Step => ({
   name: `server ${id} ${to === 'today' ? 'is upgraded' : 'is rolled back'}`,
-  play: ({ cluster, released }) => cluster.change(id, to === 'today' ? today : released),
+  play: ({ cluster, released }) => changeBuild(cluster, id, to === 'today' ? today : released),
 });
 
 const raisesClusterVersion = (release: number): boolean => release < RELEASE;
@@ -71,9 +71,9 @@ export const fullPlan: Plan = {
     {
       name: 'all servers are killed and restarted',
       isOutage: true,
-      play: async ({ cluster: { servers } }) => {
-        await servers.kill('SIGKILL', ...servers.ids);
-        servers.startAll();
+      play: async ({ cluster }) => {
+        await cluster.kill('SIGKILL', ...cluster.ids);
+        cluster.startAll();
       },
     },
   ],
@@ -94,9 +94,9 @@ export const shortPlan: Plan = {
 };
 
 /** Waits until every server reports this cluster version. */
-async function untilClusterVersion({ servers }: MixedCluster, release: number): Promise<void> {
+async function untilClusterVersion(cluster: ProcessCluster, release: number): Promise<void> {
   await until(`the cluster version is ${release}`, async () => {
-    const rows = await Promise.all(servers.ids.map((id) => servers.status(id)));
+    const rows = await cluster.statuses(cluster.ids);
     return rows.every((row) => row?.release === release);
   });
 }
@@ -105,8 +105,8 @@ function assertNotFinished({ cluster, release }: Stage): Promise<void> {
   return untilClusterVersion(cluster, release);
 }
 
-const runFinish = ({ servers }: MixedCluster): Promise<CommandResult> =>
-  kvraft('upgrade', '--finish', '--config', servers.configFile);
+const runFinish = (cluster: ProcessCluster): Promise<CommandResult> =>
+  kvraft('upgrade', '--finish', '--config', cluster.configFile);
 
 /** A leader of the released version replies that it has nothing to finish. The command must not report that as success. */
 async function finishTooEarly(stage: Stage): Promise<void> {
@@ -125,17 +125,15 @@ async function finish(stage: Stage): Promise<void> {
 
 /** The released version refuses an upgraded data directory, gives the reason, and changes no file. */
 async function refuse({ cluster, released }: Stage, id: number): Promise<void> {
-  const { servers } = cluster;
-  await servers.kill('SIGTERM', id);
-  const directory = join(servers.folder, 'data', `server-${id}`);
+  await cluster.kill('SIGTERM', id);
+  const directory = join(cluster.folder, 'data', `server-${id}`);
   const before = filesIn(directory);
-  const args = ['server', String(id), '--config', servers.configFile];
+  const args = ['server', String(id), '--config', cluster.configFile];
   const { code, stderr } = await new Program(executableOf(released), args).ended();
   assert.ok(code !== null && code !== 0, `exit code ${code}`);
   assert.ok(stderr.includes(`run version ${versionFor(RELEASE)} or newer`), stderr);
   assert.deepEqual(filesIn(directory), before);
-  servers.start(id);
-  await cluster.whole();
+  await rejoin(cluster, id);
 }
 
 /** The size and modification time of every regular file below a directory. */
@@ -176,9 +174,9 @@ export async function rollingUpgrade(
   say: (line: string) => void,
 ): Promise<readonly StepReport[]> {
   const released = await releasedBuild(commit);
-  await using cluster = await MixedCluster.start(engine, released);
-  const { folder, servers } = cluster.servers;
-  const clientPorts = servers.map(({ ClientPort }) => ClientPort);
+  await using cluster = await startMixed(engine, released);
+  const { folder } = cluster;
+  const clientPorts = cluster.ports('ClientPort');
   await using client = await connect({
     servers: clientPorts.map((port) => `127.0.0.1:${port}`),
     timeout: 60_000,
@@ -187,7 +185,7 @@ export async function rollingUpgrade(
   await fill(client, keys);
 
   const common = { typed: WRITERS_EACH, text: 0, memcached: 0, pauseMsMax: 4, locks: 10, holdMsMax: 20_000 };
-  await using load = new Load({ folder, clientPorts, memcachedPorts: cluster.memcachedPorts }, [
+  await using load = new Load({ folder, clientPorts, memcachedPorts: cluster.ports('MemcachedPort') }, [
     { ...common, name: 'released', build: released, seed: 1 },
     { ...common, name: 'today', build: today, seed: 2 },
   ]);
@@ -210,7 +208,7 @@ export async function rollingUpgrade(
   const operations = await load.check();
   say('reading all keys');
   await checkFilled(client, keys);
-  await cluster.servers.converged();
+  await cluster.converged();
   return times.map((step, at) => ({
     ...step,
     ...answersBetween(operations, ends[at] ?? 0, ends[at + 1] ?? 0),

@@ -2,11 +2,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Load } from './load.ts';
-import { MixedCluster, SHORT_LOG, type Engine } from './mixed-cluster.ts';
+import {
+  changeBuild,
+  crash,
+  leaderOf,
+  makeLeader,
+  sendSnapshot,
+  SHORT_LOG,
+  startMixed,
+  type Engine,
+} from './mixed-cluster.ts';
 import { fullPlan, rollingUpgrade, shortPlan } from './rolling-upgrade.ts';
 import { Program } from '../../support/command.ts';
 import { soak } from '../../support/full.ts';
-import { executableOf, until } from '../../support/processes.ts';
+import { executableOf, until, type ProcessCluster } from '../../support/processes.ts';
 import { releasedBuild, type Released } from '../../support/released.ts';
 import { root } from '../../support/root.ts';
 
@@ -15,24 +24,25 @@ const today = root;
 const CALLS = 20;
 const KEYS = 2_500;
 
-const play = (cluster: MixedCluster, released: string): Load => {
-  const { folder, servers } = cluster.servers;
-  const clientPorts = servers.map(({ ClientPort }) => ClientPort);
+const play = (cluster: ProcessCluster, released: string): Load => {
+  const { folder } = cluster;
+  const clientPorts = cluster.ports('ClientPort');
   const common = { typed: 2, pauseMsMax: 10, locks: 2, holdMsMax: 1_000 };
-  return new Load({ folder, clientPorts, memcachedPorts: cluster.memcachedPorts }, [
+  return new Load({ folder, clientPorts, memcachedPorts: cluster.ports('MemcachedPort') }, [
     { ...common, name: 'released', build: released, seed: 1, text: 0, memcached: 0 },
     { ...common, name: 'today', build: today, seed: 2, text: 2, memcached: 2 },
   ]);
 };
 
 /** Under load, kills a follower (of the other version if possible) and then the leader. */
-async function loseServers(cluster: MixedCluster, load: Load): Promise<void> {
-  const leader = await cluster.leader();
-  const others = cluster.servers.ids.filter((id) => id !== leader);
-  const follower = others.find((id) => cluster.buildOf(id) !== cluster.buildOf(leader)) ?? others[0] ?? 0;
+async function loseServers(cluster: ProcessCluster, load: Load): Promise<void> {
+  const leader = await leaderOf(cluster);
+  const others = cluster.ids.filter((id) => id !== leader);
+  const follower =
+    others.find((id) => cluster.builds.get(id) !== cluster.builds.get(leader)) ?? others[0] ?? 0;
   for (const lost of [follower, leader]) {
     await load.progress(CALLS);
-    await cluster.crash(lost, () => load.progress(CALLS));
+    await crash(cluster, lost, () => load.progress(CALLS));
   }
 }
 
@@ -40,8 +50,8 @@ async function loseServers(cluster: MixedCluster, load: Load): Promise<void> {
  * The servers' state hashes at one log index, as reported by the given build's `kvraft status`. The state still
  * changes after the clients have stopped, because their keys expire.
  */
-function stateHashes(build: string, cluster: MixedCluster): Promise<string[]> {
-  const args = ['status', '--json', '--config', cluster.servers.configFile];
+function stateHashes(build: string, cluster: ProcessCluster): Promise<string[]> {
+  const args = ['status', '--json', '--config', cluster.configFile];
   return until('kvraft status reports the same index for all servers', async () => {
     const { stdout } = await new Program(executableOf(build), args).ended();
     const { servers } = JSON.parse(stdout) as { servers: { lastApplied: number; stateHash: string }[] };
@@ -64,7 +74,7 @@ export function testLongUpgrades(from: Released, engine: Engine, skip: string | 
     { skip },
     async () => {
       const released = await releasedBuild(from.commit);
-      await using cluster = await MixedCluster.start(engine, released);
+      await using cluster = await startMixed(engine, released);
       await using load = play(cluster, released);
       await load.progress(CALLS);
       for (const [build, order] of [
@@ -73,18 +83,18 @@ export function testLongUpgrades(from: Released, engine: Engine, skip: string | 
         [today, [2, 0, 1]],
       ] as const) {
         for (const id of order) {
-          await cluster.change(id, build);
+          await changeBuild(cluster, id, build);
           // The first steps of the rounds already have both mixtures of versions.
           if (!soak && id !== order[0]) continue;
-          const versions = new Set(cluster.servers.ids.map((each) => cluster.buildOf(each)));
+          const versions = new Set(cluster.ids.map((each) => cluster.builds.get(each)));
           for (const leading of versions) {
-            await cluster.lead(cluster.servers.ids.find((each) => cluster.buildOf(each) === leading) ?? 0);
+            await makeLeader(cluster, cluster.ids.find((each) => cluster.builds.get(each) === leading) ?? 0);
             await loseServers(cluster, load);
           }
         }
       }
       await load.check();
-      await cluster.servers.converged();
+      await cluster.converged();
       for (const build of [released, today]) {
         const hashes = await stateHashes(build, cluster);
         assert.match(hashes[0] ?? '', /^[0-9a-f]{16}$/);
@@ -95,22 +105,22 @@ export function testLongUpgrades(from: Released, engine: Engine, skip: string | 
 
   test(`${pair}: a server installs a snapshot from a leader of the other version`, { skip }, async () => {
     const released = await releasedBuild(from.commit);
-    await using cluster = await MixedCluster.start(engine, released, SHORT_LOG);
+    await using cluster = await startMixed(engine, released, SHORT_LOG);
     await using load = play(cluster, released);
-    await cluster.change(0, today);
+    await changeBuild(cluster, 0, today);
     for (const [from, to] of [
       [1, 0],
       [0, 1],
     ] as const) {
-      await cluster.lead(from);
+      await makeLeader(cluster, from);
       await load.progress(CALLS);
-      await cluster.sendSnapshot(to);
+      await sendSnapshot(cluster, to);
       // Make the server lead, so that it serves from the snapshot that it received.
-      await cluster.lead(to);
+      await makeLeader(cluster, to);
       await load.progress(CALLS);
     }
     await load.check();
-    await cluster.servers.converged();
+    await cluster.converged();
   });
 
   test(

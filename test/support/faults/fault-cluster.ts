@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,10 +12,7 @@ import { createPrng } from '#dist/base/prng.js';
 import { readConfig } from '#dist/server/config/config.js';
 import { openClusterKeys } from '#dist/server/security/cluster-secret.js';
 import { kvraft, type CommandResult } from '../command.ts';
-import { Authority } from '../common/tls/authority.ts';
-import { freePorts } from '../ports.ts';
-import { PrimaryBackupCluster } from '../primary-backup.ts';
-import { ProcessCluster, STATUS_MS_MAX, until } from '../processes.ts';
+import { ProcessCluster, STATUS_MS_MAX } from '../processes.ts';
 import { ProxiedNetwork } from '../scenarios/proxied-network.ts';
 import { SmallDisk } from '../small-disk.ts';
 import { shiftedClocks } from './clock-control.ts';
@@ -36,25 +32,13 @@ const REPEAT_MS = 200;
 /** Server processes, each on its own file system, with the means to plant faults and to observe them as an operator does. */
 export class FaultCluster implements AsyncDisposable {
   readonly servers: ProcessCluster;
-  /** Null under Raft. */
-  readonly views: PrimaryBackupCluster | null;
-  readonly authority: Authority;
   /** The credentials for HTTP, as `user:password`. */
   login: string | null = null;
-  readonly #ports: readonly number[];
   readonly #disks: readonly SmallDisk[];
   readonly #cleanups: (() => unknown)[] = [];
 
-  private constructor(
-    servers: ProcessCluster,
-    views: PrimaryBackupCluster | null,
-    authority: Authority,
-    ports: readonly number[],
-  ) {
+  private constructor(servers: ProcessCluster) {
     this.servers = servers;
-    this.views = views;
-    this.authority = authority;
-    this.#ports = ports;
     this.#disks = servers.ids.map((id) =>
       SmallDisk.mount(join(servers.folder, 'data', `server-${id}`), DISK_MEBIBYTES),
     );
@@ -62,27 +46,20 @@ export class FaultCluster implements AsyncDisposable {
 
   /** Writes the configuration without starting anything. */
   static async create({ size = 3, engine = 'raft', hasTls, settings }: Layout): Promise<FaultCluster> {
-    const authority = await Authority.create(mkdtempSync(join(tmpdir(), 'kvraft-test-')));
-    const all = { ...settings, tls: hasTls && (await authority.issue('server', { hosts: ['127.0.0.1'] })) };
-    const ports = await freePorts(2 * size);
-    const portsOf = (id: number): object => ({ HttpPort: ports[2 * id], RedisPort: ports[2 * id + 1] });
-    const views = engine === 'raft' ? null : await PrimaryBackupCluster.create(size, 1, portsOf, all);
-    const servers = views?.servers ?? (await ProcessCluster.create(size, all, portsOf));
+    const monitors = engine === 'raft' ? 0 : 1;
+    const servers = await ProcessCluster.create(
+      { size, monitors, tls: hasTls === true, ports: ['HttpPort', 'RedisPort'] },
+      settings,
+    );
+    // A fault can add a cluster secret without TLS.
     Object.assign(servers, await openClusterKeys(readConfig(servers.configFile)));
-    return new FaultCluster(servers, views, authority, ports);
+    return new FaultCluster(servers);
   }
 
-  /** Starts all processes, and waits until they are in sync. Returns the leader, a follower or the backup, and the third server. */
+  /** Starts all processes, and waits until they have settled. Returns the leader, a follower or the backup, and the third server. */
   async start(): Promise<[number, number, number]> {
-    const { servers, views } = this;
-    await (views ?? servers).startAll();
-    await until('the cluster has its version and all its voters', async () => {
-      const all = await Promise.all(servers.ids.map((id) => servers.status(id)));
-      return all.every(
-        (status) =>
-          status?.upgrade === '' && status.waiting === '' && (views !== null || status.learners.length === 0),
-      );
-    });
+    const { servers } = this;
+    await servers.launch();
     await this.write();
     const { leaderId, voters } = await servers.converged();
     return [...new Set([leaderId, ...voters, ...servers.ids])] as [number, number, number];
@@ -107,7 +84,7 @@ export class FaultCluster implements AsyncDisposable {
   }
 
   redisPort(id: number): number {
-    return this.#ports[2 * id + 1] as number;
+    return this.servers.ports('RedisPort')[id] as number;
   }
 
   /** Call this before `start`. */
@@ -149,12 +126,12 @@ export class FaultCluster implements AsyncDisposable {
   async request(id: number, path: string, value?: string): Promise<{ status: number; body: string }> {
     const request = (this.servers.tls === null ? http : https).request({
       host: '127.0.0.1',
-      port: this.#ports[2 * id],
+      port: this.servers.ports('HttpPort')[id],
       path,
       method: value === undefined ? 'GET' : 'PUT',
       agent: false,
       auth: this.login,
-      ca: readFileSync(join(this.authority.directory, 'ca.pem')),
+      ca: this.servers.tls === null ? undefined : readFileSync(this.servers.ca),
       signal: AbortSignal.timeout(STATUS_MS_MAX),
     });
     request.on('error', () => undefined).end(value);
@@ -180,9 +157,8 @@ export class FaultCluster implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await using _ = this.views ?? this.servers;
+    await using _ = this.servers;
     await Promise.allSettled(this.#cleanups.map(async (cleanup) => cleanup()));
     for (const disk of this.#disks) disk[Symbol.dispose]();
-    rmSync(this.authority.directory, { recursive: true });
   }
 }

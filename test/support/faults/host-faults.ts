@@ -8,13 +8,9 @@ import { until } from '../processes.ts';
 import { isAccepted } from '../disk-filler.ts';
 import { SmallDisk } from '../small-disk.ts';
 import { runPrinted } from './advice.ts';
-import type { FaultCluster } from './fault-cluster.ts';
 import type { Fault } from './fault.ts';
 
 const [MIB, GIB] = [2 ** 20, 2 ** 30];
-
-const checkpointed = ({ servers }: FaultCluster): Promise<boolean> =>
-  until('the state is checkpointed', async () => (await servers.status(0))?.unflushedBytes === 0);
 
 export const HOST_FAULTS: readonly Fault[] = [
   {
@@ -31,7 +27,7 @@ export const HOST_FAULTS: readonly Fault[] = [
       const put = (): Promise<boolean> => isAccepted(client.put(`bulk/${randomUUID()}`, randomBytes(MIB)));
       // A refusal can end while space is being freed.
       do while (await put());
-      while ((await checkpointed(cluster)) && (await put()));
+      while (await cluster.servers.settled().then(put));
       return {
         blamed: [],
         async follow(problem) {
@@ -93,7 +89,7 @@ export const HOST_FAULTS: readonly Fault[] = [
     advice: /^raise its limit \(`prlimit --nofile/,
     async plant(cluster) {
       await cluster.start();
-      await checkpointed(cluster);
+      await cluster.servers.settled();
       const pid = cluster.servers.pid(0);
       const limit = (files: number): unknown =>
         execFileSync('prlimit', [`--pid=${pid}`, `--nofile=${files}:`]);
@@ -171,7 +167,7 @@ export const HOST_FAULTS: readonly Fault[] = [
       cluster.disk(0).remount('size=8g');
       await cluster.start();
       // A sparse tail stands in for data. The next checkpoint would remove it.
-      await checkpointed(cluster);
+      await cluster.servers.settled();
       const state = join(cluster.disk(0).folder, 'state');
       const current = readFileSync(join(state, 'CURRENT'), 'utf8').split('\n')[1] ?? '';
       truncateSync(join(state, current, 'data.mdb'), 500 * MIB);

@@ -76,8 +76,8 @@ export const MEMBER_FAULTS: readonly Fault[] = [
     advice: /start it/,
     async plant(cluster) {
       await cluster.start();
-      await cluster.views?.killMonitors(0);
-      return { blamed: [], follow: () => cluster.views?.startMonitors(0) };
+      await cluster.servers.monitors.kill(0);
+      return { blamed: [], follow: () => cluster.servers.monitors.start(0) };
     },
   },
   {
@@ -156,7 +156,7 @@ export const MEMBER_FAULTS: readonly Fault[] = [
     advice: /^correct the files/,
     async plant(cluster) {
       await cluster.start();
-      const issue = () => cluster.authority.issue('own', { hosts: ['127.0.0.1'] });
+      const issue = () => cluster.servers.authority.issue('own', { hosts: ['127.0.0.1'] });
       const tls = await issue();
       await cluster.restart(0, { tls });
       writeFileSync(tls.key, '');
@@ -210,7 +210,7 @@ export const MEMBER_FAULTS: readonly Fault[] = [
     exitCode: 1,
     async plant(cluster) {
       const issue = (id: number, expired = false) =>
-        cluster.authority.issue(`server-${id}`, { hosts: ['127.0.0.1'], expired });
+        cluster.servers.authority.issue(`server-${id}`, { hosts: ['127.0.0.1'], expired });
       for (const id of cluster.servers.ids) cluster.servers.configure(id, { tls: await issue(id) });
       const [leader] = await cluster.start();
       await issue(leader, true);

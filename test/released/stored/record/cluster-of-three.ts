@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
-import { rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { connect, type Client } from 'kvraft';
 import type { Op } from '#dist/api/ops.js';
 import { freePorts } from '../../../support/ports.ts';
 import { ProcessCluster, until } from '../../../support/processes.ts';
 import { RawSocket } from '../../../support/raw-socket.ts';
 import { NumberedBatches } from '../rpc.ts';
-import { stateStored, LONG_MS, saveCluster } from './save.ts';
+import { LONG_MS, saveCluster } from './save.ts';
 
 /** Records three servers with every kind of data, some of it only in the log. */
 export async function recordClusterOfThree(file: string): Promise<void> {
   const memcachedPorts = await freePorts(3);
-  await using cluster = await ProcessCluster.create(3, {}, (id) => ({ MemcachedPort: memcachedPorts[id] }));
+  await using cluster = await ProcessCluster.create({ size: 3, isPausable: true }, {}, (id) => ({
+    MemcachedPort: memcachedPorts[id],
+  }));
   cluster.startAll();
   await cluster.leader();
   const port = cluster.address(0).ClientPort;
@@ -30,7 +30,8 @@ export async function recordClusterOfThree(file: string): Promise<void> {
     { op: 'put-hash', key: 'never made', value: Buffer.from('a') },
   ];
   await batches.execute({ ...position, number: 2 }, impossible, true);
-  await stateStored(cluster);
+  await cluster.settled();
+  await using _paused = await cluster.pause(cluster.ids, 'checkpoint');
 
   await client.put('plain', 'in the log alone');
   await client.delete('deleted in the log alone');
@@ -47,12 +48,9 @@ export async function recordClusterOfThree(file: string): Promise<void> {
 
 async function rebuild(cluster: ProcessCluster, id: number): Promise<void> {
   await cluster.kill('SIGKILL', id);
-  rmSync(join(cluster.folder, 'data', `server-${id}`), { recursive: true });
+  cluster.wipe(`server-${id}`);
   cluster.startRebuild(id);
-  await until('the rebuilt server votes', async () => {
-    const rows = await Promise.all(cluster.ids.map((each) => cluster.status(each)));
-    return rows.every((row) => row?.voters.length === 3 && row.learners.length === 0 && row.term > 0);
-  });
+  await cluster.settled();
 }
 
 /** Writes keys and values of all kinds. */

@@ -29,7 +29,7 @@ import { readFolders } from '../folders.ts';
 import type { Ports } from '../served.ts';
 import { clientOf, Listeners, startOne } from './collections.ts';
 import { putLaterRedisKeys, putRedisKeys, run } from './redis-keys.ts';
-import { LONG_MS, packWithLog, saveJson, stateStored } from './save.ts';
+import { LONG_MS, packWithLog, saveJson } from './save.ts';
 
 const MIB = 1024 * 1024;
 export const NO_PROBES: Probes = { reads: [], changed: [] };
@@ -170,17 +170,15 @@ export async function recordClusterState(file: string): Promise<void> {
   cluster.startAll();
   await cluster.leader();
   await client.get('none');
-  await stateStored(cluster);
-  const { lastApplied: checkpointed } = await cluster.converged();
+  const { lastApplied: checkpointed } = await cluster.settled();
+  await using _paused = await cluster.pause(cluster.ids, 'checkpoint');
+  await client.touch('touched', LONG_MS);
 
   await changeAlarm(ports, 'DEACTIVATE', 'CORRUPT', 1);
-  // An idle server writes a checkpoint, so keep the log busy with writes that change no version.
-  const busy = setInterval(() => void client.touch('touched', LONG_MS).catch(() => undefined), 100);
   const probes = joinProbes(earlier, await addPhase('logged/', 'redisScriptBytesMax', 7_200_000));
   await client.access.setRole('logged', { backup: true, deny: ['keys'] });
   await changeAlarm(ports, 'ACTIVATE', 'NOSPACE', 2);
   const data = await observeData(client, ports, probes);
-  clearInterval(busy);
   await cluster.kill('SIGKILL', 0);
   await packWithLog(file, cluster, checkpointed);
   const about =
@@ -228,7 +226,7 @@ export async function recordHistoryShares(file: string): Promise<void> {
       () => true,
     ),
   );
-  await stateStored(cluster);
+  await cluster.settled();
   await cluster.kill('SIGTERM', 0);
   const probes = { reads: [early, late].map((at) => ({ command: ['GET', 'busy'], at })), changed: ['plain'] };
   const about = 'One server whose history of Redis keys is compacted further than that of other keys.';
@@ -259,14 +257,15 @@ export const recordRecoveryBegun = (file: string): Promise<void> =>
 
 async function recordRecovery(file: string, about: string, isKilled: boolean): Promise<void> {
   const listeners = await Listeners.create();
-  await using cluster = await ProcessCluster.create(2, {}, listeners.settingsOf);
+  await using cluster = await ProcessCluster.create({ size: 2, isPausable: true }, {}, listeners.settingsOf);
   cluster.startAll();
   await cluster.leader();
   const ports = listeners.of(cluster, 0);
   const client = await clientOf(ports);
   await client.put('leased', 'a', { lease: await client.lease({ ttl: LONG_MS }) });
   await sendRedis(client, 0, [['SET', 'expiring', 'a', 'PX', `${LONG_MS}`]]);
-  await stateStored(cluster);
+  await cluster.settled();
+  await using _paused = await cluster.pause(cluster.ids, 'checkpoint');
   await client.put('in the log alone', 'a');
   const data = await observeData(client, ports, NO_PROBES);
   await cluster.kill('SIGKILL', ...cluster.ids);
@@ -309,7 +308,7 @@ export async function recordUpgraded(file: string): Promise<void> {
     reads: [{ command: ['LRANGE', 'large list', '0', '-1'], at }],
     changed: ['redis/0/large string'],
   };
-  await stateStored(cluster);
+  await cluster.settled();
   const data = await observeData(client, ports, probes);
   await cluster.kill('SIGTERM', 0);
   const about = `One server with Redis keys from release ${release}, some of which release ${RELEASE} has changed.`;

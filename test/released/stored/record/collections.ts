@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { connect, type Client, type Credentials } from 'kvraft';
 import { kvraft } from '../../../support/command.ts';
 import { freePorts } from '../../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../../support/processes.ts';
 import { base64 } from '../../interfaces/etcd.ts';
 import { dataCalls, newerDataCalls, wordsOf } from '../../interfaces/redis-commands.ts';
@@ -22,7 +21,7 @@ import { BACKUP_FILE } from '../features.ts';
 import type { Ports } from '../served.ts';
 import { inFolder } from './files.ts';
 import { putFieldsAndLibrary, putLaterRedisKeys, putRedisKeys, putScripts, run } from './redis-keys.ts';
-import { LONG_MS, packWithLog, savedConfig, saveCluster, saveJson, stateStored } from './save.ts';
+import { LONG_MS, packWithLog, savedConfig, saveCluster, saveJson } from './save.ts';
 
 const MIB = 1024 * 1024;
 /** A server closes its Redis connections after six election timeouts without a leader, which a busy machine must not cause. */
@@ -88,12 +87,12 @@ async function collectValues(
   for (const name of ['replaced', 'deleted', 'kept'])
     await client.put(`checkpointed/values/${name}`, large(name));
   await client.put('logged/values/replaced', large('in a file'));
-  await stateStored(cluster);
+  await cluster.settled();
   await run(redis, 'LTRIM', 'garbage', 0, 0);
   await run(redis, 'DEL', 'garbage');
   await client.put('checkpointed/values/replaced', large('second'));
   await client.delete('checkpointed/values/deleted');
-  await stateStored(cluster);
+  await cluster.settled();
   for (const [id, each] of ports.entries()) {
     await callEtcd(each, 'maintenance/defragment');
     const state = join(cluster.folder, 'data', `server-${id}`, 'state');
@@ -134,12 +133,7 @@ export async function runAllCommands(ports: Ports): Promise<void> {
 }
 
 /** The first phase is in a checkpoint. The servers are killed before they checkpoint the second. */
-async function record(
-  file: string,
-  cluster: ProcessCluster,
-  listeners: Listeners,
-  monitors: PrimaryBackupCluster | null,
-): Promise<void> {
+async function record(file: string, cluster: ProcessCluster, listeners: Listeners): Promise<void> {
   const all = cluster.ids.map((id) => listeners.of(cluster, id));
   const [ports] = all as [Ports];
   const client = await clientOf(ports);
@@ -149,17 +143,14 @@ async function record(
   await run(subscriber, 'CONFIG', 'SET', 'notify-keyspace-events', 'KEA');
   await run(subscriber, 'SUBSCRIBE', 'news');
   const phases = [await addPhase(client, ports, 'checkpointed/')];
-  await stateStored(cluster);
-  const { lastApplied: checkpointed } = await cluster.converged();
-  // An idle server writes a checkpoint, so keep the log busy with writes that change no version.
-  const busy = setInterval(() => void client.touch('touched', LONG_MS), 100);
+  const { lastApplied: checkpointed } = await cluster.settled();
+  await using _paused = await cluster.pause(cluster.ids, 'checkpoint');
+  await client.touch('touched', LONG_MS);
   phases.push(await addPhase(client, ports, 'logged/'));
   await runAllCommands(ports);
   const served = await observeServed(client, ports, phases);
-  clearInterval(busy);
-  await client.touch('touched', LONG_MS);
   const { stateHash } = await cluster.converged();
-  await Promise.all([cluster.kill('SIGKILL', ...cluster.ids), monitors?.killMonitors(0)]);
+  await Promise.all([cluster.kill('SIGKILL', ...cluster.ids), cluster.monitors.kill(0)]);
   subscriber[Symbol.dispose]();
 
   await packWithLog(file, cluster, checkpointed);
@@ -171,22 +162,30 @@ async function record(
 
 export async function recordCollectionsRaft(file: string): Promise<void> {
   const listeners = await Listeners.create();
-  await using cluster = await ProcessCluster.create(2, CONFIG, listeners.settingsOf);
+  await using cluster = await ProcessCluster.create(
+    { size: 2, isPausable: true },
+    CONFIG,
+    listeners.settingsOf,
+  );
   cluster.startAll();
   await cluster.leader();
-  await record(file, cluster, listeners, null);
+  await record(file, cluster, listeners);
 }
 
 export async function recordCollectionsPrimaryBackup(file: string): Promise<void> {
   const listeners = await Listeners.create();
-  await using cluster = await PrimaryBackupCluster.create(2, 1, listeners.settingsOf, CONFIG);
-  await cluster.startAll();
-  await record(file, cluster.servers, listeners, cluster);
+  await using cluster = await ProcessCluster.create(
+    { size: 2, monitors: 1, isPausable: true },
+    CONFIG,
+    listeners.settingsOf,
+  );
+  await cluster.launch();
+  await record(file, cluster, listeners);
 }
 
 export async function startOne(config: object = {}): Promise<{ cluster: ProcessCluster; ports: Ports }> {
   const listeners = await Listeners.create();
-  const cluster = await ProcessCluster.create(1, config, listeners.settingsOf);
+  const cluster = await ProcessCluster.create({ size: 1, isPausable: true }, config, listeners.settingsOf);
   cluster.startAll();
   await cluster.leader();
   return { cluster, ports: listeners.of(cluster, 0) };
@@ -198,7 +197,7 @@ export async function recordCopies(file: string): Promise<void> {
   await using cluster = started.cluster;
   const client = await clientOf(ports);
   await addPhase(client, ports, 'copied/');
-  await stateStored(cluster);
+  await cluster.settled();
   await inFolder(file, async (folder) => {
     for (const [command, name] of [
       ['backup', BACKUP_FILE],

@@ -15,7 +15,7 @@ import { base64 } from '../../interfaces/etcd.ts';
 import { moduleOf } from '../../../support/built-module.ts';
 import { pack } from '../archive.ts';
 import { ADMIN, BACKUP_FILE, observe, observeHistory, postJson, type Tenant } from '../features.ts';
-import { LONG_MS, packWithLog, savedConfig, saveJson, stateStored } from './save.ts';
+import { LONG_MS, packWithLog, savedConfig, saveJson } from './save.ts';
 
 const MIB = 1024 * 1024;
 /** A command of more than 1.25 MiB goes through the log in slices. */
@@ -112,8 +112,7 @@ async function record(cluster: ProcessCluster, etcdPort: number): Promise<void> 
   await admin.put('touched', 'a', { ttl: LONG_MS });
   const tenants = [await addTenant(admin, servers, etcd, 'checkpointed')];
   await recordBackup(cluster, admin, tenants);
-  await stateStored(cluster);
-  const { lastApplied: checkpointed } = await cluster.converged();
+  const { lastApplied: checkpointed } = await cluster.settled();
   // An idle server writes a checkpoint, so keep the log busy with writes that change no version.
   const busy = setInterval(() => void admin.touch('touched', LONG_MS), 100);
   tenants.push(await addTenant(admin, servers, etcd, 'logged'));

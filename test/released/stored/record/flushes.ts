@@ -6,7 +6,7 @@ import type { Op } from '#dist/api/ops.js';
 import { ProcessCluster } from '../../../support/processes.ts';
 import { NumberedBatches } from '../rpc.ts';
 import { transactionsIn } from './lmdb-file.ts';
-import { stateStored, LONG_MS, saveCluster } from './save.ts';
+import { LONG_MS, saveCluster } from './save.ts';
 
 /*
  * A server that has been idle for a second writes a checkpoint in steps. It first writes a journal, then
@@ -40,7 +40,7 @@ async function recordFlush(
   await cluster.leader();
   const client = await connect({ servers: `127.0.0.1:${cluster.address(0).ClientPort}` });
   for (let i = 0; i < 10; i++) await client.put(`early/${i}`, 'a');
-  await stateStored(cluster);
+  await cluster.settled();
   const folder = join(cluster.folder, 'data', 'server-0', 'state', 'state-1');
   const before = transactionsIn(folder);
   await putMany(client);
@@ -78,7 +78,7 @@ export async function recordFlushedKeys(file: string): Promise<void> {
   const port = cluster.address(0).ClientPort;
   const client = await connect({ servers: `127.0.0.1:${port}` });
   for (let i = 0; i < FLUSHED_KEYS; i++) await client.put(`flushed/${i}`, new Uint8Array(1024 * 1024));
-  await stateStored(cluster);
+  await cluster.settled();
   using batches = await NumberedBatches.connect(port);
   const value = Buffer.from('a');
   const set = (key: string): Op => ({ op: 'set', key, value, flags: 0, ttlMs: 0, when: 'always' });

@@ -5,7 +5,7 @@ import { ProcessCluster } from '../../../support/processes.ts';
 import { RedisConnection } from '../../interfaces/redis-connection.ts';
 import { NumberedBatches } from '../rpc.ts';
 import { startOne } from './collections.ts';
-import { saveCluster, stateStored } from './save.ts';
+import { saveCluster } from './save.ts';
 
 const REPLY_PART_BYTES = 1024 * 1024;
 
@@ -24,7 +24,7 @@ export async function recordLargeReply(file: string): Promise<void> {
     await batches.execute({ ...position, number }, [
       { op: 'getset', key: 'replaced', value: Buffer.from(`${number}`) },
     ]);
-  await stateStored(cluster);
+  await cluster.settled();
   await cluster.kill('SIGTERM', 0);
   await saveCluster(file, 'One server with a session that has a large reply.', cluster);
 }
@@ -46,7 +46,7 @@ export async function recordBoundedReplies(file: string): Promise<void> {
   using redis = new RedisConnection(ports.redis);
   await redis.ask('SETRANGE', 'large', 2 * value.length, 'a');
   await redis.ask('GETDEL', 'large');
-  await stateStored(cluster);
+  await cluster.settled();
   await cluster.kill('SIGKILL', 0);
   const about =
     'One server with evicted replies, a deferred batch, and a batch of its own without its results.';

@@ -4,7 +4,7 @@ import { setTimeout } from 'node:timers/promises';
 import { connect } from 'kvraft';
 import { ProcessCluster } from '../../../support/processes.ts';
 import { entriesAfterGaps } from '../log-gaps.ts';
-import { packWithLog, saveCluster, stateStored } from './save.ts';
+import { packWithLog, saveCluster } from './save.ts';
 
 /** Writes overlap only if a sync takes 1 to 50 ms. */
 const SYNC_MS = 8;
@@ -12,14 +12,14 @@ const WRITES = 90;
 
 /** Records a log with gaps, whose entries after them are in no checkpoint. */
 export async function recordLogGaps(file: string): Promise<void> {
-  await using cluster = await ProcessCluster.create(1);
+  await using cluster = await ProcessCluster.create({ size: 1, isPausable: true });
   const disk = cluster.slowDisk(0);
   cluster.startAll();
   await cluster.leader();
   const client = await connect({ servers: `127.0.0.1:${cluster.address(0).ClientPort}` });
   await client.put('checkpointed', 'a');
-  await stateStored(cluster);
-  const { lastApplied: checkpointed } = await cluster.converged();
+  const { lastApplied: checkpointed } = await cluster.settled();
+  await using _paused = await cluster.pause(cluster.ids, 'checkpoint');
   disk.delay(SYNC_MS);
   const writes = [];
   for (let number = 0; number < WRITES; number++) {

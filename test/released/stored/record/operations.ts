@@ -22,7 +22,7 @@ import type { Ports } from '../served.ts';
 import { addRoles, describe, joinProbes, NO_PROBES } from './cluster-state.ts';
 import { clientOf, startOne } from './collections.ts';
 import { inFolder } from './files.ts';
-import { LONG_MS, packWithLog, saveJson, stateStored } from './save.ts';
+import { LONG_MS, packWithLog, saveJson } from './save.ts';
 
 const preload = (name: string): string => `--import=${new URL(name, import.meta.url).href}`;
 
@@ -85,11 +85,10 @@ export async function recordOperations(file: string): Promise<void> {
   await note('period', Date.now(), 's3://bucket/kvraft/');
   await note('verification', LONG_MS, '');
   const earlier = await addCursor(client, 1);
-  await stateStored(cluster);
-  const { lastApplied: checkpointed } = await cluster.converged();
+  const { lastApplied: checkpointed } = await cluster.settled();
+  await using _paused = await cluster.pause(cluster.ids, 'checkpoint');
+  await client.touch('touched', LONG_MS);
 
-  // An idle server writes a checkpoint, so keep the log busy with writes that change no version.
-  const busy = setInterval(() => void client.touch('touched', LONG_MS).catch(() => undefined), 100);
   await addCache(client, 'logged/');
   await addTokens(client, ports, 'logged');
   await client.settings.set('keyBytesMax', 300);
@@ -97,7 +96,6 @@ export async function recordOperations(file: string): Promise<void> {
   await note('garbage', 3, 'the objects are locked');
   const probes = joinProbes(earlier, await addCursor(client, 2));
   const data = await observeData(client, ports, probes);
-  clearInterval(busy);
   await cluster.kill('SIGKILL', 0);
   await packWithLog(file, cluster, checkpointed);
   const about =
@@ -133,7 +131,7 @@ export async function recordClockSetback(file: string): Promise<void> {
     const [time] = await sendRedis(client, 0, [['TIME']]);
     return Number((time as string[])[0]) <= Date.now() / 1_000 + 60;
   });
-  await stateStored(cluster);
+  await cluster.settled();
   await cluster.kill('SIGTERM', 0);
   pack(join(cluster.folder, 'data'), `${file}.tar.br`);
   const about = 'One server whose clock was set back by an hour while it was down.';

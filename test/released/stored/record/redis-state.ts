@@ -9,7 +9,7 @@ import type { Ports } from '../served.ts';
 import { addRoles, describe, importKeys, joinProbes } from './cluster-state.ts';
 import { clientOf, startOne } from './collections.ts';
 import { putFieldsAndLibrary, run } from './redis-keys.ts';
-import { LONG_MS, packWithLog, stateStored } from './save.ts';
+import { LONG_MS, packWithLog } from './save.ts';
 
 /** Adds users with ACL SETUSER, which needs authentication to be on. The users of `addRoles` must exist. */
 export async function addRuleUsers(ports: Ports): Promise<void> {
@@ -61,16 +61,14 @@ export async function recordRedisState(file: string): Promise<void> {
   );
   await sendRedis(client, 0, [[IMPORT.apply, IMPORT_TOKEN, 'blocked', 'Redis does not respond']]);
   await client.settings.set('redisSubscriberBytesMax', 1_000_000);
-  await stateStored(cluster);
-  const { lastApplied: checkpointed } = await cluster.converged();
+  const { lastApplied: checkpointed } = await cluster.settled();
+  await using _paused = await cluster.pause(cluster.ids, 'checkpoint');
+  await client.touch('touched', LONG_MS);
 
-  // An idle server writes a checkpoint, so keep the log busy with writes that change no version.
-  const busy = setInterval(() => void client.touch('touched', LONG_MS).catch(() => undefined), 100);
   const probes = joinProbes(earlier, await addRedisState(client, ports, 'logged'));
   await client.settings.set('redisSubscriberSoftBytesMax', 500_000);
   await client.settings.set('legacyClients', 1);
   const data = await observeData(client, ports, probes);
-  clearInterval(busy);
   await cluster.kill('SIGKILL', 0);
   await packWithLog(file, cluster, checkpointed);
   const about =

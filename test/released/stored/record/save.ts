@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { formatted } from '../../../support/formatted.ts';
-import { STEADY, until, type ProcessCluster } from '../../../support/processes.ts';
+import { STEADY, type ProcessCluster } from '../../../support/processes.ts';
 import { pack, unpack } from '../archive.ts';
 import { readFolders } from '../folders.ts';
 import type { KeyState } from '../keys.ts';
@@ -12,14 +12,6 @@ import type { SavedConfig } from '../served.ts';
 
 /** A TTL that never expires during a test. */
 export const LONG_MS = 10 * 86_400_000;
-
-/** Waits until every running server has checkpointed all changes. */
-export async function stateStored(cluster: ProcessCluster): Promise<void> {
-  await until('all servers have written a checkpoint', async () => {
-    const rows = await Promise.all(cluster.running.map((id) => cluster.status(id)));
-    return rows.every((row) => row?.unflushedBytes === 0);
-  });
-}
 
 /** Records the data directories of a stopped cluster and a description of their contents. Returns the keys. */
 export async function saveCluster(
@@ -43,7 +35,7 @@ export async function packWithLog(
   const { contents } = await readFolders(root, savedConfig(cluster.configFile).engine ?? 'raft');
   for (const id of cluster.ids) {
     const { stateIndex } = contents.folders[`server-${id}`] as { stateIndex: number };
-    assert.ok(stateIndex <= checkpointed, `server ${id} wrote a checkpoint too early; record again`);
+    assert.ok(stateIndex <= checkpointed, `server ${id} wrote a checkpoint too early`);
   }
 }
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { connect } from 'kvraft';
 import { ProcessCluster, until } from '../../../support/processes.ts';
 import { transactionsIn } from './lmdb-file.ts';
-import { stateStored, saveCluster } from './save.ts';
+import { saveCluster } from './save.ts';
 
 const MIB = 1024 * 1024;
 /**
@@ -55,13 +55,12 @@ async function recordSnapshot(file: string, { about, receive, current }: Recepti
   const client = await connect({ servers: `127.0.0.1:${cluster.address(leader).ClientPort}` });
   await client.put('before', 'in the state that is replaced');
   await client.put('replaced', 'a');
-  await cluster.converged();
-  await stateStored(cluster);
+  await cluster.settled();
   const [behind = 0, other = 0] = cluster.ids.filter((id) => id !== leader);
   await cluster.kill('SIGKILL', behind);
   for (let i = 0; i < LARGE_VALUES; i++) await client.put(`long/${i}`, new Uint8Array(MIB));
   await client.put('replaced', 'b');
-  await stateStored(cluster);
+  await cluster.settled();
   await until('the log is compacted', async () => ((await cluster.status(leader))?.logBytes ?? MIB) < MIB);
   const state = join(cluster.folder, 'data', `server-${behind}`, 'state');
   await receive(cluster, behind, state);
