@@ -23,6 +23,8 @@ export interface ReplicationFields {
   readonly formerClusterIds?: readonly string[];
   readonly voters: readonly number[];
   readonly learners: readonly number[];
+  /** Present from the start of a configuration change until its end is applied. Meanwhile, the earlier voters can still be needed. */
+  readonly reconfiguring?: true;
   /** The ids of all members, including earlier incarnations of rebuilt servers: 65536 × generation + server id. */
   readonly members: readonly number[];
   /** Present if this is one of two voters, which can continue alone with a grant of `needed` Sentinels. */

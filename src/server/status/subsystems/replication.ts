@@ -1,6 +1,7 @@
 /** Leadership, and the servers and monitors that are down or do not follow the leader. */
 import type { Task } from '../../../common/background-tasks.ts';
 import { CLOSED_AT_HELLO } from '../../../replication/net/tcp-sockets.ts';
+import { isJoint } from '../../../replication/raft/confchange/apply.ts';
 import { serverOf, type MemberId } from '../../../replication/raft/types.ts';
 import { REMOVE_AFTER_MS } from '../../../replication/replica/members/vote-policy.ts';
 import { isRaft } from '../../../replication/replica/open/open-replica.ts';
@@ -52,6 +53,15 @@ export const fields: Fields<ReplicationFields> = {
   },
   voters: { read: (_, current) => current.voters, othersSee: all },
   learners: { read: (_, current) => current.learners, othersSee: all },
+  reconfiguring: {
+    read: ({ replica }) => {
+      if (!isRaft(replica)) return undefined;
+      const { node } = replica;
+      const conf = node.confState();
+      return isJoint(conf) || node.confStateAt(node.appliedIndex) !== conf ? true : undefined;
+    },
+    othersSee: all,
+  },
   members: { read: (_, current) => current.members, othersSee: all },
   sentinels: {
     read: ({ replica }) => (isRaft(replica) ? (replica.engine.takeover.count ?? undefined) : undefined),
