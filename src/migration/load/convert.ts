@@ -60,14 +60,13 @@ async function convert(
       'INVALID_CONFIG',
       "restoring Redis's files needs the kvraft package, instead of kvraft-client",
     );
-  const { loadDirectly } = await import('./load-directly.ts');
+  const { loadDirectly } = await import('./load-redis-data.ts');
   // No key gets a version that a client may remember for another value.
   await using redis = new module.TemporaryRedis(signal, nowMs, version + MARGIN);
   await loadDirectly(redis, path, {
     ...{ name, nowMs, signal, reporter },
     skipUnsupported: skipUnsupported === true,
     refusesTruncated: allowTruncated !== true,
-    newSummary: () => ({ add: () => undefined }),
   });
   await redis.end();
   // Unlike the temporary state, this file takes little space and no memory while the servers need them.

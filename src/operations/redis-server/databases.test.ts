@@ -3,7 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { aofOf } from '#test/support/aof.js';
+import { aofOf, directoryWith } from '#test/support/aof.js';
+import { fileOf, recordOf, string, time } from '#test/support/rdb.js';
 import { redisStage } from '#test/support/server/protocols/redis/redis.js';
 import { silentLogger } from '../../base/logger.ts';
 import { requireDatabase } from '../../client/databases.ts';
@@ -85,4 +86,18 @@ test('a load needs only the databases that have keys at the end of its file', as
   await prepareDatabases(client, 21);
   await loadCommands(t, client, file);
   assert.ok((await keys()).includes('redis/20/far'));
+});
+
+test('a snapshot goes to the mapped databases of a cluster, and only once all of it has been checked', async (t) => {
+  const { cluster, open } = await redisStage(t);
+  const [client, redis] = [await cluster.client(), await open()];
+  const key = (name: string): string => recordOf(`\0${string('v')}`, name);
+  const directory = directoryWith(t, {
+    'dump.rdb': fileOf(`${key('a')}\xfc${time(5)}${key('old')}\xfe\x14${key('far')}`),
+  });
+  await assert.rejects(loadRedisData(client, directory), /nothing was loaded[^]*at least 21/);
+  await redis.expect(['DBSIZE', ':0']);
+  const { keys, expired } = await loadRedisData(client, directory, { databases: new DatabaseMap([[20, 1]]) });
+  assert.deepEqual([keys, expired], [2, 1]);
+  await redis.expect(['EXISTS a far', ':1'], ['SELECT 1', '+OK'], ['EXISTS far', ':1']);
 });

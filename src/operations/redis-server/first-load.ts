@@ -8,7 +8,7 @@ import type { Client } from '../../client/index.ts';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import { supports } from '../../common/releases.ts';
 import type { Reporter } from '../../common/reporter.ts';
-import { lacksSpace } from '../../storage/store/backend.ts';
+import { isDiskFull, lacksSpace } from '../../storage/store/backend.ts';
 import { recordReplacement } from '../../server/members/replicaof/member-record.ts';
 import type { RunningServer } from '../../server/runtime/setup.ts';
 import { OPERATOR } from '../config/layout.ts';
@@ -145,40 +145,44 @@ export async function load(
   if (file === join(volume.directory, translation.files.snapshot) && statSync(file).size === 0)
     throw invalid(`${file} is empty, and so is not a valid snapshot: replace or delete it`);
   logger.info({}, `loading ${file}; until that is complete, commands that use data fail with LOADING`);
-  const { loadDirectly, DirectRedis } = await import('../../migration/load/load-directly.ts');
+  const { loadDirectly } = await import('../../migration/load/load-redis-data.ts');
+  const { DirectRedis } = await import('../../migration/aof/direct-redis.ts');
   const target = server.directLoad();
   await target.advance();
   const redis = new DirectRedis(target, OPERATOR);
-  const { keys, expired, summary } = await volume.withTemporaryFiles(() =>
+  let summary: DigestBuilder | undefined;
+  const { keys, expired } = await volume.withTemporaryFiles(() =>
     loadDirectly(redis, file, {
       skipUnsupported: translation.skipsUnsupported,
       reporter,
-      newSummary: () => new DigestBuilder(Date.now()),
+      newSummary: () => (summary = new DigestBuilder(Date.now())),
     }),
   );
   await target.advance();
   await redis.end();
   const { version } = server;
   await target.publish();
-  await recordLoad(plan, parts, version, summary.digest);
+  await recordLoad(plan, parts, version, summary?.digest);
   target.end();
   logger.info({ keys, expired }, `loaded ${counted(keys, 'key')}`);
 }
 
-/** Adds the next steps to the error of a load that has been discarded. An unexpected error stays as it is, with its stack trace. */
-export function loadFailure(
-  error: unknown,
-  { directory, isLoaded }: Pick<Volume, 'directory' | 'isLoaded'>,
-): unknown {
-  const isExpected = error instanceof KvraftError || (error instanceof Error && lacksSpace(error));
-  if (!isExpected) return error;
+/** Discards a load that has failed, and adds the next steps to its error. An unexpected error stays as it is, with its stack trace. */
+export function failLoad(
+  cause: unknown,
+  volume: Pick<Volume, 'directory' | 'isLoaded' | 'discardLoad'>,
+): never {
+  volume.discardLoad();
+  const { directory, isLoaded } = volume;
+  if (!(cause instanceof KvraftError) && !isDiskFull(cause)) throw cause;
+  const error = cause instanceof KvraftError ? cause : new KvraftError('NO_SPACE', messageOf(cause));
   const lines = [error.message];
   if (lacksSpace(error)) lines.push(`The incomplete load has been removed. ${spaceAdvice(directory)}`);
   if (error.cause instanceof RdbError && error.cause.fault !== 'newer')
     lines.push(`Put an intact copy of Redis's files into ${directory}.`);
   lines.push("Redis's files are unchanged, and the next start loads them from the beginning.");
   if (isLoaded) lines.push("kvraft's earlier data is back in place: to keep it, move those files away.");
-  return new KvraftError(error instanceof KvraftError ? error.code : 'NO_SPACE', lines.join('\n'));
+  throw new KvraftError(error.code, lines.join('\n'));
 }
 
 export async function recordLoad(

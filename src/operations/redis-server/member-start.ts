@@ -5,7 +5,8 @@ import type { ReplicaConfig, ReplicaNetwork } from '../../server/members/replica
 import { prepareVolume } from '../../server/members/replicaof/member-record.ts';
 import type { Invitation } from '../../server/members/replicaof/messages.ts';
 import type { RunningServer, ServerSetup } from '../../server/runtime/setup.ts';
-import { planLoad, type LoadPlan } from './first-load.ts';
+import { isDiskFull } from '../../storage/store/backend.ts';
+import { failLoad, planLoad, type LoadPlan } from './first-load.ts';
 import { memberFiles, NO_CHANGED_FILES } from './replicas/member-files.ts';
 import { endpointsAt } from './replicas/own-address.ts';
 import { ReplicaSet, type ReplicaSetParts } from './replicas/replica-set.ts';
@@ -58,14 +59,20 @@ export async function startMember(setup: MemberSetup, launcher: Launcher): Promi
   const { stage, host: earlier } = volume.member;
   const host = earlier === undefined ? null : launcher.successorOf(earlier);
   const isMember = stage === 'member' || stage === 'joining';
-  const launch = await launcher.prepare(isMember ? endpointsAt(host ?? 'localhost', translation) : undefined);
   const isPrimary = !hasPrimary && (stage === 'alone' || stage === 'member');
-  const plan = isPrimary ? await planLoad(volume, translation, logger) : null;
+  // A disk that is already full fails before the load begins.
+  const fail = (error: unknown): never => {
+    if (isPrimary && isDiskFull(error) && !volume.isLoaded && !volume.hasLostData) failLoad(error, volume);
+    throw error;
+  };
+  const announced = isMember ? endpointsAt(host ?? 'localhost', translation) : undefined;
+  const launch = await launcher.prepare(announced).catch(fail);
+  const plan = isPrimary ? await planLoad(volume, translation, logger).catch(fail) : null;
   const hasOwnFiles = plan !== null || (isPrimary && stage === 'alone');
   const files = hasOwnFiles ? NO_CHANGED_FILES : await memberFiles(volume, translation, logger);
   if (stage === 'joining') volume.updateRecord({ names: translation.files });
   for (const mark of ['unchanged', 'nosave'] as const) volume.unmark(mark);
-  const launched = await launch();
+  const launched = await launch().catch(fail);
   const { server } = launched;
   const replicas = new ReplicaSet({ ...setup, ...launched, clock, host, files, usesTls: launcher.usesTls });
   const stop = async (isNoSave: boolean): Promise<void> => {

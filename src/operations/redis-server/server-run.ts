@@ -21,7 +21,7 @@ import { launch } from '../serve/launch.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
 import type { ConfiguredUsers } from './configured-users.ts';
 import { applyDatabases, prepareDatabases } from './databases.ts';
-import { load, loadFailure, recordLoad, shareOrigin, type LoadPlan } from './first-load.ts';
+import { failLoad, load, recordLoad, shareOrigin, type LoadPlan } from './first-load.ts';
 import { LoadProgress } from './load-progress.ts';
 import { startMember, type Launcher, type MemberSetup, type Run } from './member-start.ts';
 import { redisSource } from './own-server.ts';
@@ -260,8 +260,7 @@ export async function startRun(parts: RunParts): Promise<Run> {
       if (phase === 'stopping') return;
       await stop();
       if (plan === null || volume.isLoaded) throw error;
-      volume.discardLoad();
-      throw loadFailure(error, volume);
+      failLoad(error, volume);
     });
   const leave = async (signal: string): Promise<void> => {
     const wasServing = phase === 'serving';

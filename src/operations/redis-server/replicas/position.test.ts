@@ -72,6 +72,11 @@ const CASES: Readonly<
   'a primary without files': [[], dump('x 9', A), /the primary had no files/],
   'a primary without files, and an empty snapshot from the first sync': [[], dump('x 0', ''), null],
   'a primary without files, and keys that have expired': [[], dump('x 0', expiring('a', STOP_MS)), null],
+  "a key that a module's command has written": [
+    log(A, ['SET b v']),
+    log(A, ['SET b v', 'JSON.SET j $ 1'], 1),
+    /other keys/,
+  ],
   'a primary that has returned empty': [log('', [], 1), log(A, []), /the primary's files had none/],
   'a key that has expired since the load': [
     dump('x 9', A + expiring('b', NOW_MS - 1_000)),

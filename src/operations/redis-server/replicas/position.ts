@@ -128,21 +128,20 @@ function differenceOf({ history }: Position, loaded: Position): string {
 
 /** Reads the keys as a load at `startMs` does. */
 export async function digestOf(path: string, startMs: number): Promise<Digest> {
-  const { openKeys } = await import('../../../migration/load/key-source.ts');
-  const builder = new DigestBuilder(startMs);
+  const { checkKeys } = await import('../../../migration/load/key-source.ts');
+  await using resources = new AsyncDisposableStack();
+  const parts = await selectFiles({ path, name: path }, silentReporter);
   const files: DataFile[] = [];
-  try {
-    const parts = await selectFiles({ path, name: path }, silentReporter);
-    for (const part of parts.files) files.push(await DataFile.open(part));
-    await using keys = await openKeys(files, {
-      nowMs: startMs,
-      destination: { map: new DatabaseMap(), count: DATABASES_MAX },
-      signal: new AbortController().signal,
-      reporter: silentReporter,
-    });
-    for await (const items of keys.items()) builder.add(items);
-    return builder.digest;
-  } finally {
-    for (const file of files) await file[Symbol.asyncDispose]();
-  }
+  for (const part of parts.files) files.push(resources.use(await DataFile.open(part)));
+  let builder = new DigestBuilder(startMs);
+  const setup = {
+    nowMs: startMs,
+    destination: { map: new DatabaseMap(), count: DATABASES_MAX },
+    signal: new AbortController().signal,
+    reporter: silentReporter,
+    skipUnsupported: true,
+    newSummary: () => (builder = new DigestBuilder(startMs)),
+  };
+  await checkKeys(files, setup, resources);
+  return builder.digest;
 }

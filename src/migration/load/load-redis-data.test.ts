@@ -13,7 +13,8 @@ import { encodeCommand } from '../../state/commands.ts';
 import { namespaces, prefixRange } from '../../state/format/namespaces.ts';
 import { PageStore } from '../../state/pages/pages.ts';
 import { checkState } from '../../state/saved/check-state.ts';
-import { DirectRedis, loadDirectly } from './load-directly.ts';
+import { DirectRedis } from '../aof/direct-redis.ts';
+import { loadDirectly } from './load-redis-data.ts';
 
 const LATER_MS = 4_000_000_000_000;
 
@@ -58,8 +59,9 @@ async function load(
   const redis = new DirectRedis({ machine, store, dirtyBytesMax: 64 * 1024, check: () => state.check() });
   const file = join(directory, 'data');
   writeFileSync(file, Buffer.concat(contents));
-  const options = { skipUnsupported, reporter, newSummary: () => new Lines() };
-  return { redis, ...(await loadDirectly(redis, file, options)) };
+  let summary = new Lines();
+  const options = { skipUnsupported, reporter, newSummary: () => (summary = new Lines()) };
+  return { redis, ...(await loadDirectly(redis, file, options)), summary };
 }
 
 /** Checks that the result is an ordinary state with the keys that the load has reported, and returns them. */
