@@ -26,7 +26,7 @@ export const isUndecided = ({ stage, replicaof }: MemberRecord, replication: Rep
   stage !== 'alone' && replicaof !== undefined && replication.replicaof === '';
 
 export function reportToldRole(
-  { told }: MemberRecord,
+  { told }: Partial<MemberRecord>,
   { replicaof, primary }: ReplicationSettings,
   logger: FailureLog,
 ): void {

@@ -59,12 +59,10 @@ export class ServerRole implements Role {
     this.#member = parts.source.member;
     this.settings = parts.translation.replication;
     if (this.isUndecided) return;
-    const { replicaof = '', told } = this.#member.record;
-    const isUndone = told?.primary != null && this.settings.primary === null;
-    if (replicaof !== this.settings.replicaof || isUndone)
-      this.#member.remember({ replicaof: this.settings.replicaof || undefined, told: undefined });
-    else if (told !== undefined)
-      reportToldRole(this.#member.record, this.settings, this.#member.parts.logger);
+    // This clears a command's role that `applyToldRole` has not applied.
+    const fields = roleFields(this.settings);
+    this.#member.remember(fields);
+    if (fields.told !== undefined) reportToldRole(fields, this.settings, this.#member.parts.logger);
   }
 
   get isUndecided(): boolean {
