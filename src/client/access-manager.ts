@@ -17,12 +17,11 @@ import {
 } from '../api/wire/access-changes.ts';
 import { settingFault, settingNamed, SETTINGS } from '../api/settings.ts';
 import type { SettingInfo, Settings } from './settings.ts';
-import { evictionOf, tokenDetails, type Grants, type RangeGrant } from '../api/wire/access-page.ts';
+import { convertRole, evictionOf, tokenDetails, type Grants } from '../api/wire/access-page.ts';
 import type {
   Access,
   AccessInfo,
   NewToken,
-  RangeInfo,
   RoleChangeOptions,
   RoleInfo,
   RoleOptions,
@@ -181,35 +180,7 @@ const userOf = ({ tokens, ...user }: AccessPage['users'][number]): UserInfo => (
   })),
 });
 
-const roleOf = ({
-  name,
-  read,
-  write,
-  manage,
-  ranges,
-  backup,
-  deny,
-  allow,
-  rules,
-  renamed,
-}: AccessPage['roles'][number]): RoleInfo => ({
-  name,
-  read: read.map(shownBytes),
-  write: write.map(shownBytes),
-  manage: manage.map(shownBytes),
-  ...(ranges !== undefined && { ranges: ranges.map(rangeOf) }),
-  ...(backup && { backup }),
-  ...(deny && { deny }),
-  ...(allow && { allow }),
-  ...(rules && { rules: rules.map(shownBytes) }),
-  ...(renamed && { renamed }),
-});
-
-const rangeOf = ({ right, start, end }: RangeGrant): RangeInfo => ({
-  right,
-  start: shownBytes(start),
-  end: end === null ? null : shownBytes(end),
-});
+const roleOf = (role: AccessPage['roles'][number]): RoleInfo => convertRole(role, shownBytes);
 
 /** Sends a change to users, roles or quotas, and throws if it is rejected. */
 async function changeAccess(sender: Sender, change: AccessChange, options: CallOptions): Promise<void> {

@@ -84,6 +84,6 @@ export interface SlowSubject extends Partial<NamedKey> {
   readonly script?: string;
   /** How long the operation itself ran. The rest of `totalMs` is waiting. */
   readonly executionMs?: number;
-  /** Absent if the user is not allowed to see it. Servers before 0.4.0 report only `name` and `user`. */
+  /** Absent if the user is not allowed to see it. The trace of a slow write or read has only `name` and `user`. */
   readonly client?: Pick<ClientIdentity, 'name' | 'user'> & Partial<ClientIdentity>;
 }

@@ -1,4 +1,4 @@
-import type { ShownQuota, Grants } from '../access-change.ts';
+import type { ShownQuota, Grants, RangeGrant } from '../access-change.ts';
 import type { SettingSource } from '../settings.ts';
 
 export type { Grants, RangeGrant } from '../access-change.ts';
@@ -63,4 +63,38 @@ export interface AccessPage {
   readonly unnamed: readonly (readonly [address: string, connections: number])[];
   /** The cursor for the next page, or null if this page is the last. */
   readonly next: string | null;
+}
+
+interface RoleWith<Key> extends Pick<ShownRole, 'name' | 'backup' | 'deny' | 'allow' | 'renamed'> {
+  readonly read: readonly Key[];
+  readonly write: readonly Key[];
+  readonly manage: readonly Key[];
+  readonly ranges?: readonly (Pick<RangeGrant, 'right'> & {
+    readonly start: Key;
+    readonly end: Key | null;
+  })[];
+  readonly rules?: readonly Key[];
+}
+
+/** Copies a role with another representation of its prefixes, bounds and rules. */
+export function convertRole<From, To>(role: RoleWith<From>, convert: (key: From) => To): RoleWith<To> {
+  const { name, read, write, manage, ranges, backup, deny, allow, rules, renamed } = role;
+  return {
+    name,
+    read: read.map(convert),
+    write: write.map(convert),
+    manage: manage.map(convert),
+    ...(ranges && {
+      ranges: ranges.map(({ right, start, end }) => ({
+        right,
+        start: convert(start),
+        end: end === null ? null : convert(end),
+      })),
+    }),
+    ...(backup && { backup }),
+    ...(deny && { deny }),
+    ...(allow && { allow }),
+    ...(rules && { rules: rules.map(convert) }),
+    ...(renamed && { renamed }),
+  };
 }

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { convertRole } from '../../api/wire/access-page.ts';
 import { lineText } from '../../base/escape.ts';
 import type { Bytes, RangeInfo, RoleInfo } from '../../client/index.ts';
 import { jsonOption } from '../keys/arguments.ts';
@@ -175,35 +176,7 @@ const keyText = (key: Bytes): string => (key === '' ? 'the first key' : lineText
 
 const prefixText = (prefix: Bytes): string => (prefix === '' ? 'everything' : lineText(Buffer.from(prefix)));
 
-const roleJson = ({
-  name,
-  read,
-  write,
-  manage,
-  ranges,
-  backup,
-  deny,
-  allow,
-  rules,
-  renamed,
-}: RoleInfo): object => ({
-  name,
-  read: read.map(prefixJson),
-  write: write.map(prefixJson),
-  manage: manage.map(prefixJson),
-  ...(ranges !== undefined && { ranges: ranges.map(rangeJson) }),
-  ...(backup && { backup }),
-  ...(deny && { deny }),
-  ...(allow && { allow }),
-  ...(rules && { rules: rules.map(prefixJson) }),
-  ...(renamed && { renamed }),
-});
-
-const rangeJson = ({ right, start, end }: RangeInfo): object => ({
-  right,
-  start: prefixJson(start),
-  end: end === null ? null : prefixJson(end),
-});
+const roleJson = (role: RoleInfo): object => convertRole(role, prefixJson);
 
 /** Returns the prefix as a string, or as an object with base64 if it is not valid UTF-8. */
 const prefixJson = (prefix: Bytes): unknown =>

@@ -10,7 +10,7 @@ import type { Credentials } from '../../../api/wire/credentials.ts';
 import { overtaken } from './memcached-answers.ts';
 import { credentialsOfPlain } from './memcached-credentials.ts';
 import type { MemcachedHandlerSetup } from './memcached-handler.ts';
-import { flushOp, whens } from './memcached-ops.ts';
+import { flushOp, touchOp, whens } from './memcached-ops.ts';
 import type { MemcachedStats } from './memcached-stats.ts';
 import type { BinaryReplies } from './wire/memcached-binary-replies.ts';
 import {
@@ -250,10 +250,8 @@ function binaryOpOf(request: BinaryWrite, wallMs: number): WriteOp {
       return { op: 'increment', key, by: delta, down: kind === 'decr', initial, ttlMs, version };
     }
     case 'touch':
-    case 'gat': {
-      const { key, exptime } = request;
-      return { op: 'visit', key, ttlMs: ttlOf(exptime, wallMs), vivifyTtlMs: null, recacheMs: null };
-    }
+    case 'gat':
+      return touchOp(request, wallMs);
     case 'flush_all':
       return flushOp(request, wallMs);
   }

@@ -29,10 +29,8 @@ export function opOf(request: MemcachedRequest, wallMs: number): WriteOp | null 
     case 'decr':
       return arithmeticOp(request);
     case 'touch':
-    case 'gat': {
-      const { key, exptime } = request;
-      return { op: 'visit', key, ttlMs: ttlOf(exptime, wallMs), vivifyTtlMs: null, recacheMs: null };
-    }
+    case 'gat':
+      return touchOp(request, wallMs);
     case 'flush_all':
       return flushOp(request, wallMs);
     case 'mg':
@@ -53,6 +51,10 @@ function storeOp({ kind, key, value, flags, exptime, version }: StoreRequest, wa
   const ttlMs = ttlOf(exptime, wallMs);
   if (kind === 'cas') return { op: 'cas', key, value, flags, ttlMs, version };
   return { op: 'set', key, value, flags, ttlMs, when: whens[kind] };
+}
+
+export function touchOp({ key, exptime }: Pick<StoreRequest, 'key' | 'exptime'>, wallMs: number): WriteOp {
+  return { op: 'visit', key, ttlMs: ttlOf(exptime, wallMs), vivifyTtlMs: null, recacheMs: null };
 }
 
 export const whens = { set: 'always', add: 'absent', replace: 'present' } as const;
