@@ -9,10 +9,16 @@ import { readConfig } from '#dist/server/config/config.js';
 import { singleFileOf } from '#dist/server/config/plain-config.js';
 import { openClusterKeys } from '#dist/server/security/cluster-secret.js';
 import type { ServerStatus } from '#dist/server/status/status.js';
-import { until } from './processes.ts';
+import { STEADY, until } from './processes.ts';
 import { PATIENCE_MS, RedisService, type Started } from './redis-service.ts';
 
 export const PASSWORD = 'secret';
+
+/** For a test that needs to know the leader: a busy machine then causes no election. Without `t`, it applies to the whole file. */
+export function preventElections(t?: TestContext): void {
+  process.env['KVRAFT_ELECTION_TIMEOUT_MS'] = String(STEADY.electionTimeoutMs);
+  t?.after(() => delete process.env['KVRAFT_ELECTION_TIMEOUT_MS']);
+}
 
 export interface Member {
   readonly service: RedisService;

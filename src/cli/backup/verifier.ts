@@ -5,10 +5,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { setPriority } from 'node:os';
 import { join } from 'node:path';
 import { temporaryDirectory } from '../../common/own-directories.ts';
-import { lastMessageIn } from '../program/child-errors.ts';
 
 const OUTPUT_CHARS_MAX = 4_096;
 const NICENESS = 10;
+const MESSAGE_PREFIX = 'kvraft: ';
 
 /** Returns why `kvraft backup verify` has failed, or an empty string. */
 export async function verifyApart(
@@ -47,7 +47,8 @@ export async function verifyApart(
     return rm(scratch, { recursive: true, force: true });
   })) as unknown[];
   if (code === 0) return '';
-  const message = lastMessageIn(output);
-  if (code !== null && message !== undefined) return message;
+  // After a failure, the child's last message is its error.
+  const line = output.split('\n').findLast((each) => each.startsWith(MESSAGE_PREFIX));
+  if (code !== null && line !== undefined) return line.slice(MESSAGE_PREFIX.length);
   return `the verification ended with ${String(code ?? killer)}, which can mean that it needs more memory`;
 }

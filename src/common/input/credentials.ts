@@ -60,7 +60,7 @@ export async function tryPassword<T>(
 }
 
 /** Returns a likely reason why a login was rejected, or null. */
-export function doubtAboutLogin(login: LoginParts): string | null {
+function doubtAboutLogin(login: LoginParts): string | null {
   for (const part of ['token', 'user', 'password'] as const) {
     const text = login[part] ?? '';
     if (isGarbled(text)) return `the ${part} ${NOT_UTF_8}`;

@@ -18,11 +18,10 @@ import { decodeLeniently } from '../../common/input/text.ts';
 import { parseVariables } from '../../common/input/variables.ts';
 import { temporaryDirectory } from '../../common/own-directories.ts';
 import { parseConfig } from '../../server/config/config.ts';
-import { orNull } from '../../base/or-null.ts';
 import { createFile } from '../../base/replace-file.ts';
 import { ownId } from '../config/own-id.ts';
 import type { Files } from '../config/new-config.ts';
-import { ADOPTION_FILE, type Adoption } from './adoption-file.ts';
+import { ADOPTION_FILE, parseAdoption, type Adoption } from './adoption-file.ts';
 import { BACKUP_UNIT, idInUnit, installationOf, SERVER_UNIT } from './installation.ts';
 
 const UNIT_FILE = /^(kvraft(?:-\d+|-backup)?)\.service$/;
@@ -126,21 +125,9 @@ function bundleOf(all: Files, what: string, given: number | undefined): Bundle {
       serverId,
       files,
       isInPlace,
-      ...(ADOPTION_FILE in all && { adoption: adoptionIn(all, what) }),
+      ...(ADOPTION_FILE in all && { adoption: parseAdoption(textIn(all, ADOPTION_FILE), what) }),
     };
   throw invalid(
     `the configuration in ${what} has no server ${serverId}: it may have been removed from the cluster`,
   );
-}
-
-function adoptionIn(files: Files, what: string): Adoption {
-  const adoption = Object(orNull(() => JSON.parse(textIn(files, ADOPTION_FILE)) as unknown)) as Adoption;
-  const { clusterId, dataDirectory } = adoption;
-  const kept = Object.entries(Object(adoption.files) as Adoption['files']);
-  const areTexts = [clusterId, dataDirectory, ...kept.map(([, path]) => path)].every(
-    (each) => typeof each === 'string' && each !== '',
-  );
-  if (areTexts && kept.every(([name]) => /^[^./][^/]*$/.test(name)))
-    return { clusterId, dataDirectory, files: Object.fromEntries(kept) };
-  throw invalid(`${ADOPTION_FILE} in ${what} is damaged: repeat kvraft adopt`);
 }

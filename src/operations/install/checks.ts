@@ -71,9 +71,12 @@ export function checkCluster(installation: Installation, installed: Files, bundl
     );
 }
 
+const configOf = ({ files, directory }: Bundle) =>
+  parseConfig(textIn(files, 'config.json'), join(directory ?? '/', 'config.json'));
+
 /** The server's directory by the `path` of the bundle's configuration, which the unit overrides. Null if an archive hides it. */
-export function configuredData({ files, directory, serverId }: Bundle): string | null {
-  const config = parseConfig(textIn(files, 'config.json'), join(directory ?? '/', 'config.json'));
+export function configuredData(bundle: Bundle, config = configOf(bundle)): string | null {
+  const { directory, serverId } = bundle;
   const isKnown = directory !== undefined || isAbsolute(config.explicit.path ?? DEFAULT_PATH);
   return isKnown && serverId !== null ? serverDirectory(config, serverId) : null;
 }
@@ -82,14 +85,15 @@ export function configuredData({ files, directory, serverId }: Bundle): string |
 export function checkConfiguredData(bundle: Bundle, { server }: Setup, reporter: Reporter): void {
   if (server === null) return;
   const target = serverDirectory(server.config, server.own.id);
-  const data = configuredData(bundle);
+  const config = configOf(bundle);
+  const data = configuredData(bundle, config);
   if (hasData(target) || data === target || (data !== null && isSameFile(data, target))) return;
   if (data !== null && hasData(data))
     throw refused(
       `the configuration has its data in ${data}, but the unit would start empty in ${target}: to move the data there, add --data ${shellWord(data)}; ` +
         'to start without it, first move it away',
     );
-  const { path = DEFAULT_PATH } = parseConfig(textIn(bundle.files, 'config.json'), 'config.json').explicit;
+  const { path = DEFAULT_PATH } = config.explicit;
   if (normalize(path) === normalize(DEFAULT_PATH)) return;
   if (data === null)
     throw refused(

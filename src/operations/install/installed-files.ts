@@ -35,7 +35,7 @@ function secretsIn(files: Files): string[] {
 }
 
 const sharesSecret = (installed: Files, files: Files): boolean =>
-  secretsIn(files).some((secret) => secretsIn(installed).includes(secret));
+  !new Set(secretsIn(files)).isDisjointFrom(new Set(secretsIn(installed)));
 
 /** Whether both directories have CAs, and none in common, even among those that the bundle had earlier. */
 export const hasOtherCa = (installed: Files, files: Files): boolean => sharesCa(installed, files) === false;

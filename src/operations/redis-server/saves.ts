@@ -93,8 +93,7 @@ export class Saves implements Snapshots {
   lastSaveS: number;
   readonly #parts: SavesParts;
   /** The save that is running, and those that wait for it. */
-  readonly #runs = new Set<Run>();
-  #last: Promise<SavedFiles> | null = null;
+  readonly #runs = new Map<Run, Promise<SavedFiles>>();
   #rules: readonly SaveRule[];
   #timer: Timer;
   /** The version of the store that the files have, or null. */
@@ -209,11 +208,11 @@ export class Saves implements Snapshots {
   }
 
   get isBusy(): boolean {
-    return [...this.#runs].some(({ kind }) => kind === 'bgsave');
+    return [...this.#runs.keys()].some(({ kind }) => kind === 'bgsave');
   }
 
   get info(): Fields {
-    const [run, rewrite] = [isInBackground, isRewrite].map((is) => [...this.#runs].find(is));
+    const [run, rewrite] = [isInBackground, isRewrite].map((is) => [...this.#runs.keys()].find(is));
     return {
       ...this.#load?.info,
       rdb_changes_since_last_save: this.#changes,
@@ -237,7 +236,7 @@ export class Saves implements Snapshots {
   }
 
   rewrite(): boolean {
-    if ([...this.#runs].some(isRewrite)) return false;
+    if ([...this.#runs.keys()].some(isRewrite)) return false;
     void this.save('rewrite');
     return true;
   }
@@ -308,7 +307,7 @@ export class Saves implements Snapshots {
     const { volume, translation, logger } = this.#parts;
     await this.#host.drainClients(clientId);
     this.#abort(({ kind }) => kind !== 'stop');
-    await Promise.allSettled([this.#last]);
+    await Promise.allSettled(this.#runs.values());
     if (this.isLoading || mode === 'nosave' || (mode === 'default' && this.#appliedRules.length === 0))
       return true;
     // When all containers stop, the others are usually gone before the primary.
@@ -348,7 +347,7 @@ export class Saves implements Snapshots {
 
   /** Returns false if no save matches. */
   #abort(matches: (run: Run) => boolean): boolean {
-    const runs = [...this.#runs].filter(matches);
+    const runs = [...this.#runs.keys()].filter(matches);
     for (const { controller } of runs) controller.abort();
     return runs.length > 0;
   }
@@ -367,9 +366,10 @@ export class Saves implements Snapshots {
       requestedMs: this.#parts.clock.monotonicMs(),
       controller: new AbortController(),
     };
-    this.#runs.add(run);
+    const saved = this.#inTurn(run, request);
+    this.#runs.set(run, saved);
     this.#outcomesOf(run).count++;
-    return (this.#last = this.#inTurn(run, request));
+    return saved;
   }
 
   async #execute(run: Run, request: WriteBackRequest | undefined): Promise<SavedFiles> {

@@ -55,8 +55,6 @@ async function askRunningServer(
   const { server, tls } = await locate(volume.singleFile);
   using link = new AdminLink(parseAddress(server), tls, { token });
   const { summary, warnings } = await link.request('write-back', request).catch((cause: unknown) => {
-    if (hasCode(cause, 'UNSUPPORTED_VERSION'))
-      throw invalid('the running server is of an earlier version: stop or restart it first');
     if (!hasCode(cause, 'UNREACHABLE')) throw cause;
     throw invalid(
       "the server is running, but cannot be reached from here: stop it, or run this command in the server's container",

@@ -21,7 +21,7 @@ import { KEYS_VERSION_FILE, readKeysVersion } from '../../server/security/key-st
 import { certificatesIn } from '../../common/tls/certificates.ts';
 import { variablesOf } from '../config/client-directory.ts';
 import type { Files } from '../config/new-config.ts';
-import { ADOPTION_FILE, type Adoption } from '../install/adoption-file.ts';
+import { ADOPTION_FILE, parseAdoption, type Adoption } from '../install/adoption-file.ts';
 import { RETIRED_CAS_FILE } from '../install/installed-files.ts';
 import { clientDirectory, replace, serverDirectory, serversText } from './cluster-directory.ts';
 
@@ -123,7 +123,7 @@ export function portable(text: string): string {
 export function adoptionIn(root: string, id: number): Adoption | null {
   const directory = serverDirectory(root, id);
   return existsSync(join(directory, ADOPTION_FILE))
-    ? (JSON.parse(readText(directory, ADOPTION_FILE)) as Adoption)
+    ? parseAdoption(readText(directory, ADOPTION_FILE), directory)
     : null;
 }
 

@@ -120,7 +120,7 @@ test('the leader lags only if it is late in applying its own entries', async () 
   );
 });
 
-test('an expected server is told to copy the cluster secret only if that is required', async () => {
+test('the advice for an expected server mentions the cluster secret only if that is required', async () => {
   const to = { host: 'new', logPort: 9_000, clients: ['kvraft:8000'] };
   for (const isRequired of [true, false]) {
     const { expected } = await readOverview({

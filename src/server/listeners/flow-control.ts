@@ -16,7 +16,7 @@ export interface FlowLimits {
 }
 
 /** What a connection holds, in bytes. Each protocol sets the parts that it has. */
-export class ConnectionMemory {
+class ConnectionMemory {
   /** What has arrived of the requests that need more input. */
   started = 0;
   /** What those requests have announced, and has not arrived. It is counted once there is memory for it. */

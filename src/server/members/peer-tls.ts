@@ -1,6 +1,5 @@
 /** Takes the servers of an adopted cluster through the modes of TLS, without a restart (docs/adr/0082-adoption.md). */
-import type { Timer } from '../../base/clock.ts';
-import { nodeClock } from '../../base/node-clock.ts';
+import { repeat } from '../../base/retry.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
@@ -26,19 +25,16 @@ export interface PeerTlsSetup {
 
 /** Runs until the server requires TLS. Returns a function that stops it. */
 export function advancePeerTls({ tls, others, onMode }: PeerTlsSetup): () => void {
-  let timer: Timer | null = null;
-  let isOver = false;
+  const controller = new AbortController();
+  const { signal } = controller;
   const modeAt = async (address: Address): Promise<TlsMode | null> =>
     (await statusesOf<ServerStatus>([{ ...address, tls: tls.withMode('require') }]))[0]?.tls?.mode ?? null;
   const check = async (): Promise<void> => {
     const mode = nextTlsMode(tls.mode, await Promise.all(others().map(modeAt)));
-    if (isOver) return;
+    if (signal.aborted) return;
     if (mode !== tls.mode) onMode((tls.mode = mode));
-    if (mode !== 'require') timer = nodeClock.setTimer(CHECK_EVERY_MS, () => void check());
+    if (mode === 'require') controller.abort();
   };
-  void check();
-  return () => {
-    isOver = true;
-    timer?.cancel();
-  };
+  void repeat(check, { delayMs: CHECK_EVERY_MS, signal });
+  return () => controller.abort();
 }

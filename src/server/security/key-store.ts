@@ -19,7 +19,7 @@ import { secretNamesIn } from './cluster-secret.ts';
 
 /** Holds the time of the last change to the keys in its directory, so that an outdated copy never replaces newer ones. */
 export const KEYS_VERSION_FILE = 'keys-version';
-export const PUBLIC_FILE = 0o644;
+const PUBLIC_FILE = 0o644;
 
 /** What a server uses for new connections. It contains nothing secret. */
 export interface KeyReport {

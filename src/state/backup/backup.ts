@@ -42,26 +42,28 @@ type Step = BackupEntry | number;
 /** The metadata of a backup, which precedes its first block. */
 export type BackupFacts = Omit<RpcBackup, 'backup'>;
 
+/** TTLs count from the log time `stampMs`. Throws `RESTORING` if the state is itself a partly restored backup. */
+export function factsOf(held: HeldState, stampMs: number): BackupFacts {
+  return held.read((stored) => {
+    const state = withValues(stored);
+    if (isHalfRestored(state)) throw halfRestored();
+    const { version, keyCount: keys } = loadHeader(state);
+    const epochMs = savedOffsets(state)[timeBase.wall];
+    return { version, keys, logTimeMs: stampMs, ...(epochMs !== 0 && { wallTimeMs: stampMs + epochMs }) };
+  });
+}
+
 /** Reads the user data of a saved state block by block, as of the moment when the state was saved. */
 export class StateBackup {
   readonly facts: BackupFacts;
   readonly #held: HeldState;
   readonly #entries: Iterator<Step>;
 
-  /** TTLs count from the log time `stampMs`. Throws `RESTORING` if the state is itself a partly restored backup. */
+  /** See `factsOf` for `stampMs` and the error. */
   constructor(held: HeldState, stampMs = held.position.stampMs) {
     this.#held = held;
-    const state = held.read(withValues);
-    if (held.read(() => isHalfRestored(state))) throw halfRestored();
-    const { version, keyCount } = held.read(() => loadHeader(state));
-    const epochMs = held.read(() => savedOffsets(state))[timeBase.wall];
-    this.facts = {
-      version,
-      keys: keyCount,
-      logTimeMs: stampMs,
-      ...(epochMs !== 0 && { wallTimeMs: stampMs + epochMs }),
-    };
-    this.#entries = takenEntries(state, stampMs);
+    this.facts = factsOf(held, stampMs);
+    this.#entries = takenEntries(held.read(withValues), stampMs);
   }
 
   /** Returns the next block of about `blockBytes`, or null after the last. A block can be empty. Throws `SNAPSHOT_EXPIRED`. */

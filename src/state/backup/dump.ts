@@ -18,7 +18,7 @@ import {
   type SavedValue,
 } from '../redis/rdb-encoder.ts';
 import { savedLibraries, savedLibraryChanges } from '../redis/libraries.ts';
-import { StateBackup } from './backup.ts';
+import { factsOf } from './backup.ts';
 import { HeldKeys } from './held-keys.ts';
 import type { LiveRecord } from './live-records.ts';
 
@@ -55,7 +55,7 @@ export class StateDump {
    * state is a partly restored backup.
    */
   constructor(held: HeldState, stampMs: number, nowMs: number, options: DumpOptions, memory: MemoryAccount) {
-    const { version, wallTimeMs = nowMs } = new StateBackup(held, stampMs).facts;
+    const { version, wallTimeMs = nowMs } = factsOf(held, stampMs);
     this.version = version + held.read(savedLibraryChanges);
     this.#held = held;
     this.#memory = memory;

@@ -22,8 +22,8 @@ import {
 import { bytesOfText, isRaw, type Text } from './text.ts';
 
 /** The value of `format` in a history's header. */
-export const HISTORY_FORMAT = 'kvraft-history';
-export const HISTORY_FORMAT_VERSION = 1;
+const HISTORY_FORMAT = 'kvraft-history';
+const HISTORY_FORMAT_VERSION = 1;
 
 /** Reads a history line by line (docs/internals/history-format.md). */
 export class HistoryReader {

@@ -32,7 +32,7 @@ const LOGIN_EVERY_MS = 1_000;
 const isRefusal = (error: unknown): boolean => error instanceof KvraftError && !error.retryable;
 
 /** Identifies each password with which a server could join now. */
-export function passwordsToJoin(access: AccessView, replicaUsers: readonly string[]): string[] {
+function passwordsToJoin(access: AccessView, replicaUsers: readonly string[]): string[] {
   return [...access.users].flatMap(([name, { password, isOff }]) =>
     isOff !== true && (replicaUsers.includes(name) || isFullAdministrator(access.permissionsOf(name)))
       ? (password?.input === 'none' ? [''] : hashesOf(password)).map((hash) =>

@@ -48,7 +48,7 @@ function deciding(
   return own.isPrimary || primaries.length > 0 ? primaries : others;
 }
 
-export const isUnanimous = (own: SettingsReport, others: readonly (SettingsReport | null)[]): boolean =>
+const isUnanimous = (own: SettingsReport, others: readonly (SettingsReport | null)[]): boolean =>
   deciding(own, others).every((other) => other !== null && differences(own, other).length === 0);
 
 export interface SharedConfigParts {

@@ -25,7 +25,7 @@ export interface LoadReport {
 }
 
 /** The orders in which rows can be listed. */
-export const LOAD_ORDERS = { rate: 'perSecond', time: 'busyMsPerSecond', bytes: 'bytesPerSecond' } as const;
+const LOAD_ORDERS = { rate: 'perSecond', time: 'busyMsPerSecond', bytes: 'bytesPerSecond' } as const;
 
 export type LoadOrder = keyof typeof LOAD_ORDERS;
 

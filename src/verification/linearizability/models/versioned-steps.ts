@@ -187,7 +187,7 @@ function isPossibleTtl(state: VersionedState, ttlMs: number, returnMs: number): 
 }
 
 /** Describes what the operation observed, for failure messages. */
-export function saidOf({ kind, version, when, result }: Operation): string {
+function saidOf({ kind, version, when, result }: Operation): string {
   if (result?.status === 'version-mismatch') {
     const there = result.version === undefined ? '' : ` (${result.version})`;
     return `the ${kind} for version ${version} found a different version${there}`;

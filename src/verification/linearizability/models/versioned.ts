@@ -10,7 +10,7 @@ import { VersionedSteps } from './versioned-steps.ts';
 import { narrowByValue, type ValueEffect } from './value-narrowing.ts';
 import { ValueTable } from './values.ts';
 
-export const DEFAULT_CLOCK_TOLERANCE_MS = 50;
+const DEFAULT_CLOCK_TOLERANCE_MS = 50;
 
 /**
  * A store in which every write gives the key a higher version, and in which keys expire.

@@ -43,7 +43,7 @@ export const permissionsOf = (rules: readonly string[]): Permissions =>
   });
 
 /** Whether the user has all data, and could give itself any command in Redis. */
-export const isUnrestricted = ({ rules }: AclUser): boolean =>
+const isUnrestricted = ({ rules }: AclUser): boolean =>
   rules.includes('~*') && rules.includes('&*') && permissionsOf(rules).grants('acl|setuser');
 
 /** Throws unless kvraft can store the user. */

@@ -224,7 +224,7 @@ class UserCommand {
 const queues = new WeakMap<RedisSetup['service'], (run: () => Promise<Reply>) => Promise<Reply>>();
 
 /** Runs a command that the policy has admitted. A client that revokes its own login gets the reply before its connection closes. */
-export function changeUsers(
+function changeUsers(
   client: RedisClient,
   command: string,
   run: (users: UserCommand) => Promise<Reply>,
