@@ -18,12 +18,13 @@ export const serverAddress = (
 /** The address of a monitor, used by servers, other monitors and the command line. */
 export const monitorAddress = (
   { hostname, port }: Pick<MonitorConfig, 'hostname' | 'port'>,
-  { tls, secret }: ClusterKeys,
+  { tls, secret, network }: ClusterKeys,
 ): Address => ({
   host: hostname,
   port,
   tls,
   secret,
+  ...(network && { network }),
 });
 
 /** The peer addresses of all configured servers except this one. */

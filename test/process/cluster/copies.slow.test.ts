@@ -7,7 +7,16 @@ import { test } from 'node:test';
 import { openReplica, type Replica } from 'kvraft/raft';
 import type { Problem } from '#dist/api/http/problems.js';
 import { commandIn, kvraft, type Program } from '../../support/command.ts';
-import { DamagedCluster } from '../../support/damaged-cluster.ts';
+import {
+  connectTo,
+  createWithTls,
+  pathIn,
+  runAsAdmin,
+  startWithData,
+  untilIn,
+  untilIntegrity,
+  whole,
+} from '../../support/known-data.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, STEADY, until } from '../../support/processes.ts';
 
@@ -24,76 +33,74 @@ function snapshot(directory: string): () => void {
   };
 }
 
-async function problemOf(cluster: DamagedCluster, code: string): Promise<Problem | undefined> {
-  const { problems } = JSON.parse((await cluster.command('status', '--json')).stdout) as {
+async function problemOf(cluster: ProcessCluster, code: string): Promise<Problem | undefined> {
+  const { problems } = JSON.parse((await runAsAdmin(cluster, 'status', '--json')).stdout) as {
     problems: Problem[];
   };
   return problems.find((problem) => problem.code === code);
 }
 
 /** Copies a server's directory. `start` runs the copy with the same configuration, on another loopback address. */
-async function prepareClone(cluster: DamagedCluster, id: number) {
-  const { servers } = cluster;
-  const env = { KVRAFT_BIND: '127.0.0.2', KVRAFT_PATH: join(servers.folder, 'clone') };
+async function prepareClone(cluster: ProcessCluster, id: number) {
+  const env = { KVRAFT_BIND: '127.0.0.2', KVRAFT_PATH: join(cluster.folder, 'clone') };
   const directory = join(env.KVRAFT_PATH, `server-${id}`);
-  await servers.kill('SIGTERM', id);
-  copy(cluster.path(id), directory);
-  servers.start(id);
-  await cluster.whole();
+  await cluster.kill('SIGTERM', id);
+  copy(pathIn(cluster, id), directory);
+  cluster.start(id);
+  await whole(cluster);
   const start = (): Program =>
-    servers.adopt(commandIn({ env }, 'server', String(id), '--config', servers.configFile));
+    cluster.adopt(commandIn({ env }, 'server', String(id), '--config', cluster.configFile));
   return { directory, start };
 }
 
 for (const engine of ['raft', 'primary-backup']) {
   test(`${engine}: a clone is refused and reported, even while its original is down`, async () => {
-    await using cluster = await DamagedCluster.create(engine, STEADY);
-    await cluster.start();
-    const { servers } = cluster;
-    const [, id] = await cluster.whole();
+    await using cluster = await createWithTls(engine, STEADY);
+    await startWithData(cluster);
+    const [, id] = await whole(cluster);
     const { start } = await prepareClone(cluster, id);
-    const before = await servers.status(id);
-    servers.logs.clear();
+    const before = await cluster.status(id);
+    cluster.logs.clear();
 
     let clone = start();
-    const found = await cluster.until('the clone is reported', () => problemOf(cluster, 'clone-running'));
+    const found = await untilIn(cluster, 'the clone is reported', () => problemOf(cluster, 'clone-running'));
     assert.match(
       found.summary,
-      new RegExp(`server ${id}: process ${clone.process.pid} at .* process ${servers.pid(id)} at `),
+      new RegExp(`server ${id}: process ${clone.process.pid} at .* process ${cluster.pid(id)} at `),
     );
     assert.match(found.nextStep, /^stop the clone/);
     await until('the clone keeps its data', async () => clone.stderr.includes('would displace the original'));
-    await using db = await cluster.connect([id]);
+    await using db = await connectTo(cluster, [id]);
     await db.put('after', '1');
-    assert.equal((await servers.status(id))?.term, before?.term);
-    assert.doesNotMatch([...servers.logs.values()].join(), /lost the connection/);
+    assert.equal((await cluster.status(id))?.term, before?.term);
+    assert.doesNotMatch([...cluster.logs.values()].join(), /lost the connection/);
 
-    await servers.kill('SIGKILL', id);
+    await cluster.kill('SIGKILL', id);
     clone.process.kill('SIGKILL');
     await clone.ended();
     clone = start();
-    await cluster.until('the clone is still refused', async () =>
+    await untilIn(cluster, 'the clone is still refused', async () =>
       (await problemOf(cluster, 'clone-running'))?.summary.includes(`process ${clone.process.pid} `),
     );
     assert.match(clone.stderr, /to be stopped, because it is a clone/);
 
     clone.process.kill('SIGTERM');
     assert.equal((await clone.ended()).code, 0);
-    servers.startRebuild(id);
-    await cluster.whole();
-    await cluster.until('no server reports a clone', async () =>
-      (await Promise.all(servers.ids.map((each) => servers.status(each)))).every(
+    cluster.startRebuild(id);
+    await whole(cluster);
+    await untilIn(cluster, 'no server reports a clone', async () =>
+      (await Promise.all(cluster.ids.map((each) => cluster.status(each)))).every(
         (row) => row?.clones?.length === 0,
       ),
     );
-    await cluster.until('the problem is gone', async () => !(await problemOf(cluster, 'clone-running')));
+    await untilIn(cluster, 'the problem is gone', async () => !(await problemOf(cluster, 'clone-running')));
   });
 }
 
 test('a damaged clone does not rebuild itself beside its original', async () => {
-  await using cluster = await DamagedCluster.create('raft', {});
-  await cluster.start();
-  const [, id] = await cluster.whole();
+  await using cluster = await createWithTls('raft', {});
+  await startWithData(cluster);
+  const [, id] = await whole(cluster);
   const { directory, start } = await prepareClone(cluster, id);
   fs.rmSync(join(directory, 'log'), { recursive: true });
   const { code, stderr } = await start().ended();
@@ -103,51 +110,50 @@ test('a damaged clone does not rebuild itself beside its original', async () => 
 
 for (const remedy of ['rebuild', 'recovery']) {
   test(`a diverged server keeps its writes until a ${remedy}`, async () => {
-    await using cluster = await DamagedCluster.create('raft', {});
-    await cluster.start();
-    const { servers } = cluster;
-    const [id, ...others] = await cluster.whole();
+    await using cluster = await createWithTls('raft', {});
+    await startWithData(cluster);
+    const [id, ...others] = await whole(cluster);
     const valueAt = async (server: number): Promise<string | undefined> => {
-      await using db = await cluster.connect([server]);
+      await using db = await connectTo(cluster, [server]);
       return (await db.get('side'))?.string();
     };
     const put = async (server: number, value: string): Promise<void> => {
-      await using db = await cluster.connect([server]);
+      await using db = await connectTo(cluster, [server]);
       await db.put('side', value);
     };
-    await servers.kill('SIGTERM', ...others);
-    const restore = snapshot(cluster.path(others[0]));
-    servers.start(others[0]);
+    await cluster.kill('SIGTERM', ...others);
+    const restore = snapshot(pathIn(cluster, others[0]));
+    cluster.start(others[0]);
     await put(id, 'diverged');
-    const term = (await servers.status(id))?.term ?? Infinity;
-    await servers.kill('SIGKILL', others[0]);
-    await servers.kill('SIGTERM', id);
+    const term = (await cluster.status(id))?.term ?? Infinity;
+    await cluster.kill('SIGKILL', others[0]);
+    await cluster.kill('SIGTERM', id);
     restore();
     // The copy has forgotten its votes too, so its side can repeat a term.
     do {
-      await servers.kill('SIGTERM', ...servers.running);
-      servers.start(...others);
-    } while (((await servers.status(await servers.leader()))?.term ?? 0) <= term);
+      await cluster.kill('SIGTERM', ...cluster.running);
+      cluster.start(...others);
+    } while (((await cluster.status(await cluster.leader()))?.term ?? 0) <= term);
     await put(others[0], 'majority');
 
-    servers.start(id);
-    await cluster.integrity(id, ({ verdict }) => verdict === 'diverged');
-    await servers.kill('SIGKILL', id);
-    servers.start(id);
-    await cluster.integrity(id, ({ repairObstacle }) => repairObstacle.includes('only copy'));
+    cluster.start(id);
+    await untilIntegrity(cluster, id, ({ verdict }) => verdict === 'diverged');
+    await cluster.kill('SIGKILL', id);
+    cluster.start(id);
+    await untilIntegrity(cluster, id, ({ repairObstacle }) => repairObstacle.includes('only copy'));
     const problem = await problemOf(cluster, 'server-without-data');
     assert.match(problem?.nextStep ?? '', new RegExp(`a-server-has-diverged.*kvraft server ${id} --rebuild`));
     if (remedy === 'rebuild') {
-      await servers.kill('SIGTERM', id);
-      servers.startRebuild(id);
+      await cluster.kill('SIGTERM', id);
+      cluster.startRebuild(id);
     } else {
-      await servers.kill('SIGTERM', ...others);
-      const { code, stderr } = await cluster.command('recover', String(id), '--yes');
+      await cluster.kill('SIGTERM', ...others);
+      const { code, stderr } = await runAsAdmin(cluster, 'recover', String(id), '--yes');
       assert.equal(code, 0, stderr);
-      for (const other of others) servers.startRebuild(other);
+      for (const other of others) cluster.startRebuild(other);
     }
-    await cluster.whole();
-    for (const each of servers.ids)
+    await whole(cluster);
+    for (const each of cluster.ids)
       assert.equal(await valueAt(each), remedy === 'rebuild' ? 'majority' : 'diverged');
   });
 }

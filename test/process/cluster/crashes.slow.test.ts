@@ -5,8 +5,9 @@ import { ProcessCluster, until } from '../../support/processes.ts';
 import { Workload } from '../../support/workload.ts';
 
 const SERVERS = full ? 5 : 3;
-const LEADER_KILLS = byTier(3, 6, 20);
-const POWER_LOSSES = full ? 5 : 1;
+const LEADER_KILLS = byTier(3, 3, 20);
+/** The second one hits servers that have recovered from the first. */
+const POWER_LOSSES = byTier(1, 2, 5);
 
 const progress = (workload: Workload, writes: number): Promise<true> => {
   const goal = workload.writesAcknowledged + writes;

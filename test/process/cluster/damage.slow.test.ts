@@ -1,4 +1,7 @@
-/** Bits flip in the files of real servers. */
+/**
+ * Bits flip in the files of real servers. Each fault happens once, with one engine and in one role. The soak runs the other
+ * combinations, and `src/server/integrity/simulation.slow.test.ts` simulates them.
+ */
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +16,26 @@ import { NODE } from '#dist/storage/store/lmdb-layout.js';
 import { decodePosition, encodePosition } from '#dist/storage/store/position-record.js';
 import { visibleStatus } from '#dist/server/status/status.js';
 import { flipBit, offsetsOf } from '../../support/damage.ts';
-import { DamagedCluster, LARGE, OLD, SMALL } from '../../support/damaged-cluster.ts';
+import {
+  checkpointed,
+  checkValues,
+  connectTo,
+  createWithTls,
+  fileWith,
+  flipValue,
+  LARGE,
+  OLD,
+  pathIn,
+  repaired,
+  runAsAdmin,
+  SMALL,
+  startWithData,
+  stateOf,
+  underLoad,
+  untilIn,
+  untilIntegrity,
+  whole,
+} from '../../support/known-data.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { cannotMount, SmallDisk } from '../../support/small-disk.ts';
@@ -25,39 +47,39 @@ const SCRUBBED = { scrubIntervalMs: 1_000 };
 
 interface Kind {
   readonly reported: RegExp;
-  readonly flip: (cluster: DamagedCluster, id: number) => Promise<void> | void;
+  readonly flip: (cluster: ProcessCluster, id: number) => Promise<void> | void;
   readonly only?: 'running' | 'stopped';
 }
 
-const flipLog: Kind['flip'] = (cluster, id) => flipBit(cluster.path(id, 'log', '0000000001.wal'), 600);
+const flipLog: Kind['flip'] = (cluster, id) => flipBit(pathIn(cluster, id, 'log', '0000000001.wal'), 600);
 
 const kinds: Readonly<Record<string, Kind>> = {
   log: { reported: /0000000001\.wal/, flip: flipLog },
-  'LMDB file': { reported: /stored value of/, flip: (cluster, id) => cluster.flipValue(id, SMALL) },
-  'value file': { reported: /values-00000001/, flip: (cluster, id) => cluster.flipValue(id, LARGE) },
-  history: { reported: /file [\da-f]{10} is damaged/, flip: (cluster, id) => cluster.flipValue(id, OLD) },
+  'LMDB file': { reported: /stored value of/, flip: (cluster, id) => flipValue(cluster, id, SMALL) },
+  'value file': { reported: /values-00000001/, flip: (cluster, id) => flipValue(cluster, id, LARGE) },
+  history: { reported: /file [\da-f]{10} is damaged/, flip: (cluster, id) => flipValue(cluster, id, OLD) },
   identity: {
     reported: /identity\.json/,
-    flip: (cluster, id) => flipBit(cluster.path(id, 'identity.json'), 6),
+    flip: (cluster, id) => flipBit(pathIn(cluster, id, 'identity.json'), 6),
   },
   'state pointer': {
     reported: /CURRENT/,
-    flip: (cluster, id) => flipBit(cluster.path(id, 'state', 'CURRENT'), 3),
+    flip: (cluster, id) => flipBit(pathIn(cluster, id, 'state', 'CURRENT'), 3),
   },
   // A start tolerates one bad slot, and a server that takes writes overwrites both.
   'hard state': {
     only: 'stopped',
     reported: /hard-state/,
-    flip: (cluster, id) => [30, 4_126].forEach((at) => flipBit(cluster.path(id, 'log', 'hard-state'), at)),
+    flip: (cluster, id) => [30, 4_126].forEach((at) => flipBit(pathIn(cluster, id, 'log', 'hard-state'), at)),
   },
   // Only a start after a crash during a checkpoint reads the journal.
-  journal: { only: 'stopped', reported: /journal/, flip: (cluster, id) => flipJournal(cluster.stateOf(id)) },
+  journal: { only: 'stopped', reported: /journal/, flip: (cluster, id) => flipJournal(stateOf(cluster, id)) },
   // LMDB itself would crash on such a page.
   'LMDB page header': {
     only: 'stopped',
     reported: /data\.mdb is damaged at page/,
     async flip(cluster, id) {
-      const path = await cluster.fileWith(id, SMALL);
+      const path = await fileWith(cluster, id, SMALL);
       for (const at of offsetsOf(path, SMALL)) flipBit(path, at - (at % 4_096) + 21, 6);
     },
   },
@@ -73,12 +95,12 @@ async function flipJournal(state: string): Promise<void> {
 }
 
 /** Damages a page that every start reads, beyond the part of the file that every start verifies. */
-async function stopWithDamagedPage(cluster: DamagedCluster, id: number): Promise<void> {
-  await using db = await cluster.connect([id]);
+async function stopWithDamagedPage(cluster: ProcessCluster, id: number): Promise<void> {
+  await using db = await connectTo(cluster, [id]);
   await Promise.all(Array.from({ length: 2_000 }, (_, i) => db.put(`key-${i}`, Buffer.alloc(200))));
-  await cluster.checkpointed(id);
-  await cluster.servers.kill('SIGTERM', id);
-  const path = join(cluster.stateOf(id), 'data.mdb');
+  await checkpointed(cluster, id);
+  await cluster.kill('SIGTERM', id);
+  const path = join(stateOf(cluster, id), 'data.mdb');
   const bytes = fs.readFileSync(path);
   // The key can also be in a branch page, whose nodes have no value.
   const isInLeaf = (at: number): boolean => bytes.readUInt16LE(at - (at % 4_096) + 18) === 2;
@@ -88,267 +110,289 @@ async function stopWithDamagedPage(cluster: DamagedCluster, id: number): Promise
   fs.writeFileSync(path, bytes);
 }
 
-const cases = Object.entries(kinds).flatMap(([name, kind], at) =>
-  (kind.only === undefined ? ['running', 'stopped'] : [kind.only]).flatMap((when, turn) =>
-    (soak ? [true, false] : [(at + turn) % 2 === 0]).map((isLeader) => ({ ...kind, name, when, isLeader })),
-  ),
-);
+const ENGINES = ['raft', 'primary-backup'];
 
-const copiesOf = (cluster: DamagedCluster, id: number): string[] =>
-  fs.readdirSync(cluster.path(id)).filter((name) => name.startsWith('replaced-'));
+/** The selection has every combination of engine, moment and role. */
+const casesOf = (engine: string) =>
+  Object.entries(kinds).flatMap(([name, kind], at) =>
+    (kind.only === undefined ? ['running', 'stopped'] : [kind.only]).flatMap((when, turn) => {
+      const isSelected = engine === ENGINES[(Math.floor(at / 2) + turn) % 2];
+      const roles = soak ? [true, false] : isSelected ? [(at + turn) % 2 === 0] : [];
+      return roles.map((isLeader) => ({ ...kind, name, when, isLeader }));
+    }),
+  );
 
-for (const engine of ['raft', 'primary-backup']) {
+const copiesOf = (cluster: ProcessCluster, id: number): string[] =>
+  fs.readdirSync(pathIn(cluster, id)).filter((name) => name.startsWith('replaced-'));
+
+for (const engine of ENGINES) {
+  const onlyWith = (selected: string) => ({ skip: !soak && engine !== selected && 'only in the soak' });
+
   test(`${engine}: a server repairs a flipped bit in any file, while clients get correct replies`, async (t) => {
-    await using cluster = await DamagedCluster.create(engine, SCRUBBED);
-    await cluster.start();
-    await using db = await cluster.connect();
-    for (const { name, when, isLeader, flip, reported } of cases) {
-      const id = (await cluster.whole())[isLeader ? 0 : 1];
-      await cluster.checkpointed(id);
-      const slowestMs = await cluster.underLoad(db, async () => {
-        if (when === 'stopped') await cluster.servers.kill('SIGTERM', id);
+    await using cluster = await createWithTls(engine, SCRUBBED);
+    await startWithData(cluster);
+    await using db = await connectTo(cluster);
+    for (const { name, when, isLeader, flip, reported } of casesOf(engine)) {
+      const id = (await whole(cluster))[isLeader ? 0 : 1];
+      await checkpointed(cluster, id);
+      const slowestMs = await underLoad(db, async () => {
+        if (when === 'stopped') await cluster.kill('SIGTERM', id);
         await flip(cluster, id);
-        if (when === 'stopped') cluster.servers.start(id);
-        await cluster.repaired(id, reported);
+        if (when === 'stopped') cluster.start(id);
+        await repaired(cluster, id, reported);
       });
       t.diagnostic(`${name} of a ${when} ${isLeader ? 'leader' : 'follower'}: ${Math.round(slowestMs)} ms`);
       assert.ok(slowestMs < FAILOVER_MS_MAX);
       assert.equal(copiesOf(cluster, id).length, 1);
     }
-    await cluster.servers.converged();
-    for (const id of cluster.servers.ids) {
-      await cluster.integrity(
+    await cluster.converged();
+    for (const id of cluster.ids) {
+      await untilIntegrity(
+        cluster,
         id,
         ({ lastScrubAt, confirmedIndex }) => lastScrubAt !== null && confirmedIndex > 0,
       );
-      assert.ok(!fs.existsSync(cluster.path(id, 'repairs.json')), 'no sound server was repaired');
+      assert.ok(!fs.existsSync(pathIn(cluster, id, 'repairs.json')), 'no sound server was repaired');
     }
-    const { code, stdout } = await cluster.command('status');
+    const { code, stdout } = await runAsAdmin(cluster, 'status');
     assert.equal(code, 0);
     assert.match(stdout, /replaced its damaged data/);
   });
 
-  test(`${engine}: a server whose start reads a damaged page is repaired without a crash`, async () => {
-    await using cluster = await DamagedCluster.create(engine, {});
-    await cluster.start();
-    const { servers } = cluster;
-    const [, id] = await cluster.whole();
-    await stopWithDamagedPage(cluster, id);
-    servers.start(id);
-    await cluster.repaired(id, /data\.mdb is damaged at page/);
-  });
+  test(
+    `${engine}: a server whose start reads a damaged page is repaired without a crash`,
+    onlyWith('primary-backup'),
+    async () => {
+      await using cluster = await createWithTls(engine, {});
+      await startWithData(cluster);
+      const [, id] = await whole(cluster);
+      await stopWithDamagedPage(cluster, id);
+      cluster.start(id);
+      await repaired(cluster, id, /data\.mdb is damaged at page/);
+    },
+  );
 
   test(`${engine}: recover refuses a damaged survivor, whether it is running or stopped`, async () => {
-    await using cluster = await DamagedCluster.create(engine, { scrubIntervalMs: 0 });
-    await cluster.start();
-    const [first, second, id] = await cluster.whole();
-    await cluster.fileWith(id, LARGE);
-    await cluster.servers.kill('SIGKILL', first, second);
-    await cluster.until(
+    await using cluster = await createWithTls(engine, { scrubIntervalMs: 0 });
+    await startWithData(cluster);
+    const [first, second, id] = await whole(cluster);
+    await fileWith(cluster, id, LARGE);
+    await cluster.kill('SIGKILL', first, second);
+    await untilIn(
+      cluster,
       'the survivor is accepted',
-      async () => (await cluster.command('recover', String(id), '--dry-run')).code === 0,
+      async () => (await runAsAdmin(cluster, 'recover', String(id), '--dry-run')).code === 0,
     );
-    const identity = fs.readFileSync(cluster.path(id, 'identity.json'));
+    const identity = fs.readFileSync(pathIn(cluster, id, 'identity.json'));
     const refuses = async (damage: RegExp): Promise<void> => {
-      const { code, stderr } = await cluster.command('recover', String(id), '--yes');
+      const { code, stderr } = await runAsAdmin(cluster, 'recover', String(id), '--yes');
       assert.equal(code, 3, stderr);
       assert.match(stderr, damage);
       assert.match(stderr, /recover another survivor/);
       assert.doesNotMatch(stderr, /rebuild/);
-      assert.deepEqual(fs.readFileSync(cluster.path(id, 'identity.json')), identity);
+      assert.deepEqual(fs.readFileSync(pathIn(cluster, id, 'identity.json')), identity);
     };
-    await cluster.flipValue(id, LARGE);
+    await flipValue(cluster, id, LARGE);
     await refuses(/values-00000001/);
-    await cluster.servers.kill('SIGTERM', id);
+    await cluster.kill('SIGTERM', id);
     await refuses(/values-00000001/);
-    await cluster.flipValue(id, SMALL);
+    await flipValue(cluster, id, SMALL);
     await refuses(/stored value of/);
   });
 
-  test(`${engine}: a server whose state has diverged with valid checksums is outvoted and repaired`, async () => {
-    await using cluster = await DamagedCluster.create(engine, SCRUBBED);
-    await cluster.start();
-    const [leader, id] = await cluster.whole();
-    await cluster.fileWith(id, SMALL);
-    await cluster.servers.kill('SIGTERM', id);
-    const store = openLmdbStore(cluster.path(id, 'state'), { clock: nodeClock, prng: createPrng(1) });
-    store.setLogDurable(Infinity);
-    store.delete('kpadding');
-    await new Promise((resolve) => store.whenDurable(resolve));
-    await new Promise((resolve) => store.close(resolve));
-    cluster.servers.start(id);
-    await using db = await cluster.connect([leader]);
-    await db.put('padding', 'replaced');
-    await cluster.repaired(id, /differs from that of a majority/);
-    await cluster.servers.converged();
-  });
+  test(
+    `${engine}: a server whose state has diverged with valid checksums is outvoted and repaired`,
+    onlyWith('raft'),
+    async () => {
+      await using cluster = await createWithTls(engine, SCRUBBED);
+      await startWithData(cluster);
+      const [leader, id] = await whole(cluster);
+      await fileWith(cluster, id, SMALL);
+      await cluster.kill('SIGTERM', id);
+      const store = openLmdbStore(pathIn(cluster, id, 'state'), { clock: nodeClock, prng: createPrng(1) });
+      store.setLogDurable(Infinity);
+      store.delete('kpadding');
+      await new Promise((resolve) => store.whenDurable(resolve));
+      await new Promise((resolve) => store.close(resolve));
+      cluster.start(id);
+      await using db = await connectTo(cluster, [leader]);
+      await db.put('padding', 'replaced');
+      await repaired(cluster, id, /differs from that of a majority/);
+      await cluster.converged();
+    },
+  );
 }
 
 for (const remedy of ['rebuilds itself', 'can be recovered']) {
   test(`an old copy counts as no voter after a restart, and ${remedy}`, async () => {
-    await using cluster = await DamagedCluster.create('raft', { electionTimeoutMs: 3_000 });
-    await cluster.start();
-    const { servers } = cluster;
-    const [leader, id, other] = await cluster.whole();
-    const copy = join(servers.folder, 'copy');
-    await servers.kill('SIGTERM', id);
-    fs.cpSync(cluster.path(id), copy, { recursive: true, filter: (path) => !fs.statSync(path).isSocket() });
-    servers.start(id);
-    await using db = await cluster.connect([leader]);
-    await cluster.whole();
+    await using cluster = await createWithTls('raft', { electionTimeoutMs: 3_000 });
+    await startWithData(cluster);
+    const [leader, id, other] = await whole(cluster);
+    const copy = join(cluster.folder, 'copy');
+    await cluster.kill('SIGTERM', id);
+    fs.cpSync(pathIn(cluster, id), copy, {
+      recursive: true,
+      filter: (path) => !fs.statSync(path).isSocket(),
+    });
+    cluster.start(id);
+    await using db = await connectTo(cluster, [leader]);
+    await whole(cluster);
     // Only an entry that the server has acknowledged proves later that the copy is old.
-    servers.signal('SIGSTOP', other);
+    cluster.signal('SIGSTOP', other);
     await db.put('after', '1');
-    servers.signal('SIGCONT', other);
-    await cluster.whole();
-    await servers.kill('SIGTERM', id);
-    fs.rmSync(cluster.path(id), { recursive: true });
-    fs.renameSync(copy, cluster.path(id));
+    cluster.signal('SIGCONT', other);
+    await whole(cluster);
+    await cluster.kill('SIGTERM', id);
+    fs.rmSync(pathIn(cluster, id), { recursive: true });
+    fs.renameSync(copy, pathIn(cluster, id));
     // The limit on repairs delays the rebuild.
     const repair = { at: Date.now(), damage: 'earlier' };
-    fs.writeFileSync(cluster.path(id, 'repairs.json'), JSON.stringify([repair, repair, repair]));
-    servers.start(id);
-    await cluster.integrity(id, ({ verdict }) => verdict === 'stale');
-    await servers.kill('SIGKILL', id, leader);
-    fs.rmSync(cluster.path(id, 'repairs.json'));
-    servers.start(id);
-    await cluster.integrity(id, ({ verdict }) => verdict === 'stale');
-    const { stdout } = await cluster.command('status');
+    fs.writeFileSync(pathIn(cluster, id, 'repairs.json'), JSON.stringify([repair, repair, repair]));
+    cluster.start(id);
+    await untilIntegrity(cluster, id, ({ verdict }) => verdict === 'stale');
+    await cluster.kill('SIGKILL', id, leader);
+    fs.rmSync(pathIn(cluster, id, 'repairs.json'));
+    cluster.start(id);
+    await untilIntegrity(cluster, id, ({ verdict }) => verdict === 'stale');
+    const { stdout } = await runAsAdmin(cluster, 'status');
     assert.match(stdout, new RegExp(`server ${id} does not vote or serve`));
     assert.match(stdout, /1 of 3 voters/);
     if (remedy === 'rebuilds itself') {
-      servers.start(leader);
-      await cluster.repaired(id, /older copy/);
+      cluster.start(leader);
+      await repaired(cluster, id, /older copy/);
     } else {
-      const preferred = await cluster.command('recover', String(other), '--dry-run');
+      const preferred = await runAsAdmin(cluster, 'recover', String(other), '--dry-run');
       assert.equal(preferred.code, 0, preferred.stderr);
-      await servers.kill('SIGKILL', other);
-      const recovery = await cluster.command('recover', String(id), '--yes');
+      await cluster.kill('SIGKILL', other);
+      const recovery = await runAsAdmin(cluster, 'recover', String(id), '--yes');
       assert.equal(recovery.code, 0, recovery.stderr);
-      await using recovered = await cluster.connect([id]);
+      await using recovered = await connectTo(cluster, [id]);
       assert.equal((await recovered.get('small'))?.string(), SMALL);
     }
-    assert.doesNotMatch(fs.readdirSync(cluster.path(id)).join(), /distrusted-/);
+    assert.doesNotMatch(fs.readdirSync(pathIn(cluster, id)).join(), /distrusted-/);
   });
 }
 
 test('damage that a backup, a read or a write meets is repaired without a scrub', async () => {
-  await using cluster = await DamagedCluster.create('raft', { scrubIntervalMs: 0 });
-  await cluster.start();
-  const [leader, ...followers] = await cluster.whole();
+  await using cluster = await createWithTls('raft', { scrubIntervalMs: 0 });
+  await startWithData(cluster);
+  const [leader, ...followers] = await whole(cluster);
   const [first, second] = [Math.min(...followers), Math.max(...followers)];
-  await cluster.flipValue(first, LARGE);
-  const file = join(cluster.servers.folder, 'backup.kvb');
-  const backup = await cluster.command('backup', file);
+  await flipValue(cluster, first, LARGE);
+  const file = join(cluster.folder, 'backup.kvb');
+  const backup = await runAsAdmin(cluster, 'backup', file);
   assert.equal(backup.code, 0, backup.stderr);
-  await cluster.repaired(first, /value file/);
+  await repaired(cluster, first, /value file/);
 
-  await cluster.flipValue(second, LARGE);
-  await using reader = await cluster.connect([second]);
+  await flipValue(cluster, second, LARGE);
+  await using reader = await connectTo(cluster, [second]);
   await reader.get('large').then(
     (entry) => assert.equal(entry?.string(), LARGE),
     (error: unknown) => assert.match(String(error), /damaged/),
   );
-  await cluster.repaired(second, /value file/);
+  await repaired(cluster, second, /value file/);
 
-  await using db = await cluster.connect();
+  await using db = await connectTo(cluster);
   const appended = '<appended>'.padEnd(300_000, '.');
   await db.put('appended', appended);
   await db.put('padding', '<more>'.padEnd(300_000, '.'));
-  await cluster.fileWith(leader, '<more>');
-  await cluster.flipValue(leader, '<appended>');
+  await fileWith(cluster, leader, '<more>');
+  await flipValue(cluster, leader, '<appended>');
   await db.append('appended', '!');
-  await cluster.repaired(leader, /value file/);
+  await repaired(cluster, leader, /value file/);
   assert.equal((await db.get('appended'))?.string(), `${appended}!`);
-  await cluster.servers.converged();
+  await cluster.converged();
 });
 
 test('damage that the garbage collection of value files meets is repaired', async () => {
-  await using cluster = await DamagedCluster.create('raft', {
+  await using cluster = await createWithTls('raft', {
     scrubIntervalMs: 0,
     historyMsMax: 1_000,
     historyBytesMax: 16 << 20,
   });
-  await cluster.start();
-  const [leader, id] = await cluster.whole();
-  await cluster.flipValue(id, LARGE);
-  await using db = await cluster.connect([leader]);
+  await startWithData(cluster);
+  const [leader, id] = await whole(cluster);
+  await flipValue(cluster, id, LARGE);
+  await using db = await connectTo(cluster, [leader]);
   const keys = Array.from({ length: 30 }, (_, i) => `garbage-${i}`);
   for (const key of keys) await db.put(key, `<${key}>`.padEnd(900_000));
-  await cluster.fileWith(id, '<garbage-29>');
+  await fileWith(cluster, id, '<garbage-29>');
   for (const key of keys) await db.delete(key);
   // These changes push the deleted values out of the history.
   for (let i = 0; i < 30; i++) await db.put('tick', Buffer.alloc(900_000));
-  await cluster.until('a checkpoint collects the garbage', async () => {
+  await untilIn(cluster, 'a checkpoint collects the garbage', async () => {
     const tick = `<tick ${performance.now()}>`.padEnd(2_000, '.');
     await db.put('tick', tick);
-    await cluster.fileWith(leader, tick);
-    return (await cluster.servers.status(id))?.integrity?.lastRepair?.damage.includes('values-00000001');
+    await fileWith(cluster, leader, tick);
+    return (await cluster.status(id))?.integrity?.lastRepair?.damage.includes('values-00000001');
   });
-  await cluster.whole();
+  await whole(cluster);
 });
 
 test('a leader that finds damage while it sends a snapshot lets the sound server send it', async () => {
-  await using cluster = await DamagedCluster.create('raft', { scrubIntervalMs: 0, logBytesMax: 1 << 20 });
-  await cluster.start();
-  await using db = await cluster.connect();
+  await using cluster = await createWithTls('raft', { scrubIntervalMs: 0, logBytesMax: 1 << 20 });
+  await startWithData(cluster);
+  await using db = await connectTo(cluster);
   for (let i = 0; i < 100; i++) await db.put(`key-${i}`, Buffer.alloc(30_000));
-  const [leader, rebuilt] = await cluster.whole();
-  await cluster.until(
+  const [leader, rebuilt] = await whole(cluster);
+  await untilIn(
+    cluster,
     'the log is compacted',
-    async () => ((await cluster.servers.status(leader))?.logBytes ?? Infinity) < 1 << 20,
+    async () => ((await cluster.status(leader))?.logBytes ?? Infinity) < 1 << 20,
   );
-  await cluster.flipValue(leader, LARGE);
-  await cluster.servers.kill('SIGKILL', rebuilt);
-  cluster.servers.startRebuild(rebuilt);
-  await cluster.repaired(leader, /state file values-00000001/);
-  await using copy = await cluster.connect([rebuilt]);
-  await cluster.checkValues(copy);
+  await flipValue(cluster, leader, LARGE);
+  await cluster.kill('SIGKILL', rebuilt);
+  cluster.startRebuild(rebuilt);
+  await repaired(cluster, leader, /state file values-00000001/);
+  await using copy = await connectTo(cluster, [rebuilt]);
+  await checkValues(copy);
 });
 
 test('a damaged majority keeps its files, reports the damage, and returns after a recovery', async () => {
-  await using cluster = await DamagedCluster.create('raft', SCRUBBED);
-  await cluster.start();
-  const { servers } = cluster;
-  const [sound, ...damaged] = await cluster.whole();
-  await using admin = await cluster.connect([sound]);
-  await using stale = await cluster.connect([damaged[0]]);
+  await using cluster = await createWithTls('raft', SCRUBBED);
+  await startWithData(cluster);
+  const [sound, ...damaged] = await whole(cluster);
+  await using admin = await connectTo(cluster, [sound]);
+  await using stale = await connectTo(cluster, [damaged[0]]);
   // Without the third server, neither can be repaired before the other has found its damage.
-  await servers.kill('SIGTERM', sound);
-  for (const id of damaged) await cluster.flipValue(id, SMALL);
-  for (const id of damaged) await cluster.integrity(id, ({ isQuarantined }) => isQuarantined);
-  servers.start(sound);
+  await cluster.kill('SIGTERM', sound);
+  for (const id of damaged) await flipValue(cluster, id, SMALL);
+  for (const id of damaged) await untilIntegrity(cluster, id, ({ isQuarantined }) => isQuarantined);
+  cluster.start(sound);
   await admin.put('after', '1');
-  await cluster.checkValues(admin);
+  await checkValues(admin);
   await assert.rejects(stale.get('large', { consistency: 'stale', timeout: 500 }));
-  const status = (await servers.status(damaged[0])) ?? assert.fail();
+  const status = (await cluster.status(damaged[0])) ?? assert.fail();
   const user = { enforcedPermissions: { mayAll: () => false } } as unknown as Parameters<
     typeof visibleStatus
   >[1];
   assert.match(JSON.stringify(status), /small/);
   assert.doesNotMatch(JSON.stringify(visibleStatus(status, user)), /small/);
   for (const id of damaged)
-    await cluster.integrity(id, ({ repairObstacle }) => /found 1/.test(repairObstacle));
-  const { code, stdout } = await cluster.command('status');
+    await untilIntegrity(cluster, id, ({ repairObstacle }) => /found 1/.test(repairObstacle));
+  const { code, stdout } = await runAsAdmin(cluster, 'status');
   assert.equal(code, 3);
   assert.match(stdout, /is damaged and refuses requests: .*; it cannot repair itself yet/);
-  assert.match((await cluster.command('recover', String(sound), '--yes')).stderr, /#a-majority-is-damaged/);
+  assert.match(
+    (await runAsAdmin(cluster, 'recover', String(sound), '--yes')).stderr,
+    /#a-majority-is-damaged/,
+  );
 
-  assert.deepEqual(await servers.kill('SIGTERM', ...damaged), [0, 0]);
-  for (const id of damaged) servers.configure(id, { electionTimeoutMs: 50, heartbeatIntervalMs: 10 });
-  servers.start(...damaged);
-  assert.deepEqual(await Promise.all(damaged.map((id) => servers.exitOf(id))), [3, 3]);
+  assert.deepEqual(await cluster.kill('SIGTERM', ...damaged), [0, 0]);
+  for (const id of damaged) cluster.configure(id, { electionTimeoutMs: 50, heartbeatIntervalMs: 10 });
+  cluster.start(...damaged);
+  assert.deepEqual(await Promise.all(damaged.map((id) => cluster.exitOf(id))), [3, 3]);
   for (const id of damaged) assert.deepEqual(copiesOf(cluster, id), []);
 
   // A supervisor may keep restarting the damaged servers.
-  for (const id of damaged) servers.configure(id, {});
-  servers.start(...damaged);
-  const recovery = await cluster.command('recover', String(sound), '--yes');
+  for (const id of damaged) cluster.configure(id, {});
+  cluster.start(...damaged);
+  const recovery = await runAsAdmin(cluster, 'recover', String(sound), '--yes');
   assert.equal(recovery.code, 0, recovery.stderr);
-  await servers.kill('SIGKILL', ...damaged);
-  for (const id of damaged) servers.startRebuild(id);
-  await cluster.whole();
-  await using rebuilt = await cluster.connect([damaged[0]]);
+  await cluster.kill('SIGKILL', ...damaged);
+  for (const id of damaged) cluster.startRebuild(id);
+  await whole(cluster);
+  await using rebuilt = await connectTo(cluster, [damaged[0]]);
   assert.equal((await rebuilt.get('small'))?.string(), SMALL);
   assert.equal((await rebuilt.get('after'))?.string(), '1');
 });
@@ -357,24 +401,22 @@ test(
   'a repair waits for disk space, on the damaged server and in the remaining quorum',
   { skip: cannotMount() },
   async () => {
-    await using cluster = await DamagedCluster.create('raft', SCRUBBED);
-    using own = SmallDisk.mount(cluster.path(0), 256);
-    using other = SmallDisk.mount(cluster.path(1), 256);
-    await cluster.start();
+    await using cluster = await createWithTls('raft', SCRUBBED);
+    using own = SmallDisk.mount(pathIn(cluster, 0), 256);
+    using other = SmallDisk.mount(pathIn(cluster, 1), 256);
+    await startWithData(cluster);
     other.keepFull();
-    await using db = await cluster.connect([2]);
+    await using db = await connectTo(cluster, [2]);
     await db.put('more', LARGE);
-    await cluster.until('a checkpoint fails', async () =>
-      Boolean((await cluster.servers.status(1))?.refusal),
-    );
+    await untilIn(cluster, 'a checkpoint fails', async () => Boolean((await cluster.status(1))?.refusal));
     await flipLog(cluster, 0);
-    await cluster.integrity(0, ({ repairObstacle }) => /found 1/.test(repairObstacle));
+    await untilIntegrity(cluster, 0, ({ repairObstacle }) => /found 1/.test(repairObstacle));
     own.keepFull();
     other.free();
-    await cluster.integrity(0, ({ repairObstacle }) => /MiB more disk space/.test(repairObstacle));
+    await untilIntegrity(cluster, 0, ({ repairObstacle }) => /MiB more disk space/.test(repairObstacle));
     assert.deepEqual(copiesOf(cluster, 0), []);
     own.free();
-    await cluster.repaired(0, /\.wal/);
+    await repaired(cluster, 0, /\.wal/);
   },
 );
 

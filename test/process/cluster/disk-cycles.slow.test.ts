@@ -13,7 +13,10 @@ import { cannotMount, SmallDisk } from '../../support/small-disk.ts';
 
 const MIB = 1024 * 1024;
 const DISK_MIB = 64;
-const ROUNDS = byTier(3, DATA_TYPES.length, 20);
+/** The space that a type of data takes depends only on the store, so one server tries all types. */
+const SINGLE_ROUNDS = byTier(3, DATA_TYPES.length, DATA_TYPES.length);
+/** A cluster loses its leader and a follower in turn. */
+const CLUSTER_ROUNDS = byTier(2, 2, 20);
 /** Deleting half of the data must make space for at least this much of any other type. */
 const ADDED_BYTES_MIN = 4 * MIB;
 /** This is more than the free space of a disk that is short. */
@@ -24,13 +27,17 @@ const WORK_MS_MAX = 600_000;
 const mountFor = (cluster: ProcessCluster, id: number, mebibytes = DISK_MIB): SmallDisk =>
   SmallDisk.mount(join(cluster.folder, 'data', `server-${id}`), mebibytes);
 
+/** The type that fills the disk in a round, and the one that is added after the deletion. */
+const typesOf = (round: number): [DataType, DataType] =>
+  [0, 1].map((ahead) => DATA_TYPES[(round + ahead) % DATA_TYPES.length]) as [DataType, DataType];
+
 type Statuses = readonly (ServerStatus | null)[];
 
 /** Whether the cluster can lose a server. A follower that has filled its disk before the others may be rebuilding itself. */
 const isWhole = (rows: Statuses): boolean =>
   rows.every(
     (row) =>
-      row?.voters.length === 3 &&
+      row?.voters.length === rows.length &&
       row.learners.length === 0 &&
       row.leaderId !== null &&
       row.integrity?.lacksSpaceToCatchUp !== true &&
@@ -55,6 +62,34 @@ function isBack(rows: Statuses, id: number): boolean {
 }
 
 test(
+  'each type of data fills a disk, the server is killed, and half of the data is deleted',
+  { skip: cannotMount() },
+  async (t) => {
+    const [RedisPort = 0] = await freePorts(1);
+    await using cluster = await ProcessCluster.create(1, {}, () => ({ RedisPort }));
+    using disk = mountFor(cluster, 0);
+    cluster.startAll();
+    await cluster.leader();
+    await using client = await connect({ servers: [`127.0.0.1:${cluster.address(0).ClientPort}`] });
+    const clients = { client, redis: redisClient(t, RedisPort) };
+    const filler = new DiskFiller();
+
+    for (let round = 0; round < SINGLE_ROUNDS; round++) {
+      const [type, next] = typesOf(round);
+      await filler.fillUp(clients, type, async () => isSettled([await cluster.status(0)]));
+      t.diagnostic(`${type.name} filled the disk at ${Math.round(filler.bytes / MIB)} MiB of values`);
+      await cluster.kill('SIGKILL', 0);
+      cluster.start(0);
+      await until('the server is back', async () => isBack([await cluster.status(0)], 0), RETURN_MS_MAX);
+      await filler.remove(clients, 1 / 2);
+      await filler.fillTo(clients, next, filler.bytes + ADDED_BYTES_MIN);
+      await filler.check(clients);
+    }
+    await until('the disk is not full', async () => disk.freeBytes > 0);
+  },
+);
+
+test(
   'three disks are filled, a server is killed, and half of the data is deleted',
   { skip: cannotMount() },
   async (t) => {
@@ -69,14 +104,11 @@ test(
     await using client = await connect({ servers });
     const connections = ports.map((port) => redisClient(t, port));
     const through = (id: number): Clients => ({ client, redis: connections[id % 3] as Clients['redis'] });
-    const statuses = () => Promise.all(cluster.running.map((id) => cluster.status(id)));
+    const statuses = () => Promise.all(cluster.ids.map((id) => cluster.status(id)));
     const filler = new DiskFiller();
 
-    for (let round = 0; round < ROUNDS; round++) {
-      const [type, next] = [0, 1].map((ahead) => DATA_TYPES[(round + ahead) % DATA_TYPES.length]) as [
-        DataType,
-        DataType,
-      ];
+    for (let round = 0; round < CLUSTER_ROUNDS; round++) {
+      const [type, next] = typesOf(round);
       const leader = await cluster.leader();
       const victim = round % 2 === 0 ? leader : (leader + 1) % 3;
       const clients = through(victim + 1);

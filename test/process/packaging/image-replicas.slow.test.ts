@@ -2,7 +2,7 @@
  * Runs deployments with replicas on Redis or Valkey, and then on the image `kvraft-redis`. This prints the table of
  * docs/redis-replicas.md#faults:
  *
- *     node --test --test-name-pattern=faults dist/test/process/packaging/image-replicas.slow.test.js
+ *     KVRAFT_TEST_SOAK=1 node --test --test-name-pattern=faults dist/test/process/packaging/image-replicas.slow.test.js
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -21,6 +21,7 @@ import {
   type ShapeFactory,
 } from '../../support/deployments/shapes.ts';
 import { succeeded } from '../../support/docker.ts';
+import { soak } from '../../support/full.ts';
 import { imageNode, ImageStore } from '../../support/image.ts';
 import { whyNoNamespaces } from '../../support/namespaces.ts';
 import { skipWithout } from '../../support/platforms.ts';
@@ -88,12 +89,12 @@ function afterImageChange<T>(
   });
 }
 
-async function runFaults(deployment: Deployment): Promise<Map<string, Outcome>> {
+async function runFaults(deployment: Deployment, selected: readonly string[]): Promise<Map<string, Outcome>> {
   const outcomes = new Map<string, Outcome>();
-  for (const [name, inject] of Object.entries(faults)) {
+  for (const name of soak ? Object.keys(faults) : selected) {
     const primary = await deployment.settled();
     const outcome = await underLoad(deployment, async () => {
-      const fromMs = await inject(deployment, primary);
+      const fromMs = await faults[name]!(deployment, primary);
       await deployment.settled();
       return fromMs;
     });
@@ -111,18 +112,24 @@ function describe(system: System, fault: string, { writes, jobs, pauseMs }: Outc
   ].join(' ');
 }
 
-const WITH_THREE_SERVERS = Object.entries({
-  'the Compose file': shippedComposeFile,
-  'three Sentinels': withSentinels,
-  'a StatefulSet': statefulSet,
-  'TLS only': withTls,
-});
+/**
+ * The soak runs every fault in every deployment, and the joiner's simulation does so without containers. The other tiers run
+ * these, which have every fault once. Only the Sentinels' clients find the primary in another way, so they also lose it.
+ */
+const WITH_THREE_SERVERS: [name: string, shape: ShapeFactory, selected: string[]][] = [
+  ['the Compose file', shippedComposeFile, ['killed primary']],
+  ['three Sentinels', withSentinels, ['killed primary', 'partition']],
+  ['a StatefulSet', statefulSet, ['recreation']],
+  ['TLS only', withTls, ['lost volume']],
+];
 
 // Redis mostly waits for its timeouts, so these deployments run at the same time. They also show that the checks can fail.
 test('faults make the originals lose acknowledged writes', { skip, concurrency: true }, async (t) => {
-  const runs = WITH_THREE_SERVERS.map(([name, shape]) =>
+  const runs = WITH_THREE_SERVERS.slice(0, soak ? undefined : 1).map(([name, shape]) =>
     t.test(`faults with ${name}`, async (each) => {
-      const outcomes = await Deployment.run(store, shape, 'original', runFaults);
+      const outcomes = await Deployment.run(store, shape, 'original', (deployment) =>
+        runFaults(deployment, ['lost volume']),
+      );
       for (const [fault, outcome] of outcomes) each.diagnostic(describe('original', fault, outcome));
       const isLoss = ({ writes, jobs }: Outcome): boolean =>
         writes.lost > 0 && writes.verdict === 'illegal' && jobs.lost > 0;
@@ -132,9 +139,9 @@ test('faults make the originals lose acknowledged writes', { skip, concurrency: 
   await Promise.all(runs);
 });
 
-for (const [name, shape] of WITH_THREE_SERVERS) {
+for (const [name, shape, selected] of WITH_THREE_SERVERS) {
   test(`faults with ${name}: after only the image has changed, kvraft loses nothing`, { skip }, async (t) => {
-    const outcomes = await afterImageChange(shape, runFaults);
+    const outcomes = await afterImageChange(shape, (deployment) => runFaults(deployment, selected));
     for (const [fault, outcome] of outcomes) t.diagnostic(describe('kvraft', fault, outcome));
     for (const [fault, outcome] of outcomes) assertNoLoss(outcome, fault);
     // A recreation mostly measures how fast this machine starts all processes at once.

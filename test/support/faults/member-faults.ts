@@ -5,7 +5,7 @@ import { cp } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Command, commandIn } from '../command.ts';
 import { flipBit, offsetsOf } from '../damage.ts';
-import { LARGE } from '../damaged-cluster.ts';
+import { LARGE } from '../known-data.ts';
 import { until } from '../processes.ts';
 import { printedCommand } from './advice.ts';
 import type { FaultCluster } from './fault-cluster.ts';

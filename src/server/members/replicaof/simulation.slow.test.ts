@@ -4,14 +4,18 @@ import { byTier } from '#test/support/full.js';
 import { checkSeeds, findBug, seedsFrom } from '#test/support/verification/joiner/checks.js';
 import {
   COPY_BEFORE_FIRST_START,
+  EMPTY_SECOND_VOTER,
   INCIDENTS,
+  ISOLATED_LEADER,
   KILLED_PRIMARY,
+  KILLED_REPLICA,
   ONE_WAY_FIREWALL,
   REUSED_INVITER,
   type Incident,
 } from '#test/support/verification/joiner/incidents.js';
 import { sabotages } from '#test/support/verification/joiner/sabotages.js';
 import { SENTINEL_INCIDENTS } from '#test/support/verification/joiner/sentinel-incidents.js';
+import type { Focus } from '#test/support/verification/joiner/simulation.js';
 
 /** `npm run soak` also starts at a random seed. */
 const FIRST_SEED = Number(process.env['KVRAFT_FIRST_SEED'] ?? 1);
@@ -51,6 +55,44 @@ for (const incident of Object.values<Incident>(SENTINEL_INCIDENTS))
         ...{ incident, sentinels, size: 2, writeEveryMs: 300 },
       });
   });
+
+const PLAIN = {
+  ...{ hasNames: false, hasSign: false, hasCount: false, replicasMin: 0, isCache: false },
+  ...{ size: 3, writeEveryMs: 300 },
+};
+
+/** Checks one incident in one kind of deployment, and that the seeds have reached it. */
+async function checkIncident(incident: Incident, focus: Focus): Promise<void> {
+  const events = await checkSeeds(seedsFrom(FIRST_SEED, byTier(2, 3, 100)), { ...PLAIN, ...focus, incident });
+  assert.ok(events.has(incident.name), incident.name);
+}
+
+/** The deployments of docs/redis-replicas.md#faults. */
+const DEPLOYMENTS: Record<string, Focus> = {
+  'the Compose file': { hasSign: true, hasCount: true },
+  'three Sentinels': { hasNames: true, hasSign: true, sentinels: 3 },
+  'a StatefulSet': { hasNames: true, replicasMin: 1 },
+  'only replicaof': {},
+};
+
+for (const [name, focus] of Object.entries(DEPLOYMENTS))
+  test(`a deployment with ${name} needs no command after a kill, a partition, a lost volume or a recreation`, async () => {
+    for (const incident of [KILLED_PRIMARY, ISOLATED_LEADER, INCIDENTS.lostVolume, INCIDENTS.recreation])
+      await checkIncident(incident, focus);
+  });
+
+test('an empty primary with only masterauth or an announced address waits for its replicas', async () => {
+  for (const sign of [{ hasSign: true }, { hasNames: true }])
+    await checkIncident(INCIDENTS.emptyPrimary, sign);
+});
+
+test('a cache with min-replicas-to-write heals itself when servers return empty', () =>
+  checkIncident(INCIDENTS.lostCache, { isCache: true, replicasMin: 1 }));
+
+test('a primary stays available without its only replica', () => checkIncident(KILLED_REPLICA, { size: 2 }));
+
+test('one of two voters gives the data back to the other, which returns empty', () =>
+  checkIncident(EMPTY_SECOND_VOTER, { size: 2, replicasMin: 1 }));
 
 test('a replica that keeps changing its address counts once for KVRAFT_REPLICAS', async () => {
   const focus = {

@@ -81,6 +81,7 @@ export const markOf = (write: number): string => `<write ${write}>`;
 
 interface Process extends Host {
   readonly logger: FailureLog;
+  readonly volume: Volume;
 }
 
 const translations = new Map<string, Translation>();
@@ -200,6 +201,7 @@ export class Container implements Machine {
     const host: Process = (this.host = {
       ...{ machine: this, process, network: world.network, vfs, logger },
       volume: this.#volumeOn(vfs, process),
+      secret: () => secretOf(readTextOn(vfs, host.volume.secretFile)),
       onServer: (server) => {
         this.lastError = '';
         if (process.alive) this.server = server;

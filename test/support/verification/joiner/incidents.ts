@@ -105,6 +105,50 @@ export const KILLED_PRIMARY: Incident = {
   },
 };
 
+export const ISOLATED_LEADER: Incident = {
+  name: 'an isolated leader',
+  isRoutine: true,
+  canHappen: hasThreeVoters,
+  async run({ world, containers }) {
+    const leader = containers.find(({ server }) => server?.parts.replica.isLeader) ?? containers[0]!;
+    leader.side = 1;
+    for (const sentinel of world.sentinels) sentinel.sides = [0];
+    if (!(await world.servesSoon(containers.filter((each) => each !== leader))))
+      throw new SimFailure('the majority does not serve without its leader');
+    await world.pass(world.prng.below(8_000));
+  },
+};
+
+export const KILLED_REPLICA: Incident = {
+  name: 'a restart of a primary whose only replica is killed',
+  isRoutine: true,
+  async run(operator) {
+    const { world } = operator;
+    const [primary, replica] = operator.containers as [Container, Container];
+    await operator.halt(replica);
+    if (!(await world.acknowledges([primary]))) throw new SimFailure('the primary needs its replica');
+    await operator.halt(primary);
+    world.start(primary);
+    if (!(await world.servesSoon([primary]))) throw new SimFailure('the primary needs its replica to start');
+  },
+};
+
+export const EMPTY_SECOND_VOTER: Incident = {
+  name: 'a lost volume of one of two voters',
+  isRoutine: true,
+  async run(operator) {
+    const { world, containers } = operator;
+    const haveVotes = (): boolean =>
+      containers.every(({ run }) => run?.server.local().electorates.flat().length === 2);
+    if (!(await world.until(haveVotes, 20_000))) throw new SimFailure('the replica gets no vote');
+    const container = world.prng.chance(0.7) ? containers[0]! : containers[1]!;
+    await operator.wipe(container);
+    world.start(container);
+    if (!(await world.until(() => container.serving !== null && haveVotes(), 40_000)))
+      throw new SimFailure('the emptied server does not get its vote back');
+  },
+};
+
 /** Wipes a container, and returns it at the moment when the cluster has admitted it again. */
 async function readmitted(operator: Operator): Promise<Container> {
   const { world } = operator;

@@ -153,6 +153,10 @@ export class AddressTransport implements PeerTransport {
     this.secret = options.listen.secret;
   }
 
+  get isStarted(): boolean {
+    return this.#handler !== null;
+  }
+
   listen(done: (error: null) => void): void {
     done(null);
   }

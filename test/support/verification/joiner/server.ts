@@ -7,7 +7,7 @@ import type { ClusterSecret } from '#dist/replication/net/cluster-secret.js';
 import { MAGIC } from '#dist/replication/net/handshake.js';
 import type { Address, ClusterKeys } from '#dist/replication/net/tcp-sockets.js';
 import { defaultReplicaOptions, type ReplicaOptions } from '#dist/replication/replica/options.js';
-import { readTextOn, type Vfs } from '#dist/storage/wal/vfs.js';
+import type { Vfs } from '#dist/storage/wal/vfs.js';
 import { parseConfig, type ClusterConfig } from '#dist/server/config/config.js';
 import { runningServers } from '#dist/server/integrity/uncaught.js';
 import type { Divert } from '#dist/server/listeners/socket-stream.js';
@@ -57,7 +57,7 @@ export interface Host {
   readonly process: SimProcess;
   readonly network: Network;
   readonly vfs: Vfs;
-  readonly volume: Volume;
+  readonly secret: () => ClusterSecret | null;
   readonly onServer: (server: Server) => void;
   /** The server is about to close its state. */
   readonly onClosing: () => void;
@@ -66,7 +66,7 @@ export interface Host {
 }
 
 export function platformOf(host: Host): Platform & { readonly keys: () => ClusterKeys } {
-  const { process, network, vfs, volume } = host;
+  const { process, network, vfs } = host;
   const { clock } = process;
   let transport: AddressTransport;
   const ask = async (address: Address, request: unknown, timeoutMs: number): Promise<unknown> => {
@@ -78,11 +78,7 @@ export function platformOf(host: Host): Platform & { readonly keys: () => Cluste
       return peer.answer(request);
     });
   };
-  const keys = (): ClusterKeys => ({
-    tls: null,
-    secret: secretOf(readTextOn(vfs, volume.secretFile)),
-    network: ask,
-  });
+  const keys = (): ClusterKeys => ({ tls: null, secret: host.secret(), network: ask });
   return {
     ...{ clock, vfs, keys },
     newPrng: () => createPrng(network.prng.uint32()),
