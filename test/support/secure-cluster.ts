@@ -43,7 +43,7 @@ export async function startSecure(
   return cluster.preparedBy(async () => {
     cluster.monitors.startAll();
     cluster.start(0, 1);
-    if (cluster.hasMonitors) await cluster.monitors.inSync();
+    if (cluster.hasMonitors) await cluster.settled();
     cluster.start(2);
     await cluster.settled();
     await enableAuthentication((login) => connectSecurely(cluster, 0, login));

@@ -133,10 +133,7 @@ test('a server without the secret is excluded and logs the reason, while the oth
   cluster.secret = secretOf(OLD);
   cluster.configure(2, { clusterSecret: undefined });
   cluster.startAll();
-  await until('two servers agree on a leader', async () => {
-    const rows = await Promise.all([0, 1].map((id) => cluster.status(id)));
-    return rows.every((row) => row !== null && row.leaderId !== null && row.leaderId === rows[0]?.leaderId);
-  });
+  await cluster.settled({ ids: [0, 1] });
   await until('the third server logs the reason', async () =>
     /the peer rejected this server: the cluster secret is required/.test(cluster.logs.get(2) ?? ''),
   );

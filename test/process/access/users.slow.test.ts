@@ -252,17 +252,20 @@ async function usersOf(servers: readonly string[]): Promise<Partial<ConnectOptio
 }
 
 test('an expired or removed token is rejected, even on an open connection', async () => {
-  await using cluster = await started(1);
+  await using cluster = await ProcessCluster.create({ size: 1, isPausable: true });
+  await cluster.launch();
   const servers = addressesOf(cluster);
   await using admin = await connect({ servers, ...(await usersOf(servers)) });
   await admin.access.enable();
   const removed = await admin.access.createToken(bob.user);
   await using db = await connect({ servers, token: removed.token });
   await db.put('app/1', 'x');
-  // Use this token at once, and only for a read, which does not wait for the disk.
-  const short = await admin.access.createToken(bob.user, { ttl: 3_000 });
+  await using expiry = await cluster.pause(0, 'expiry');
+  const short = await admin.access.createToken(bob.user, { ttl: 1_000 });
+  await expiry.reached();
   await using brief = await connect({ servers, token: short.token });
   assert.equal((await brief.get('app/1'))?.string(), 'x');
+  await expiry.resume();
   await admin.access.removeToken(removed.id);
   const refusal = await failureOf(db.put('app/1', 'y'));
   assert.deepEqual([refusal.code, refusal.outcome], ['UNAUTHENTICATED', 'not-applied']);

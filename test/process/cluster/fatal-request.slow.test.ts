@@ -87,21 +87,26 @@ test(
       db.append('counter', '0'),
     ]);
     await untilStopped(cluster);
-    assert.match(
-      (await firstProblem(cluster))?.summary ?? '',
-      /^servers 0, 1, 2 cannot apply log entry \d+: request \d+:1:2 \(increment, key "counter"\) kills the process/,
-    );
+    const { summary = '' } = (await firstProblem(cluster)) ?? {};
+    // A report of the backup can precede the batch in its log entry.
+    const [, batch] =
+      /^servers 0, 1, 2 cannot apply log entry \d+: request (\d+:\d+):2 \(increment, key "counter"\) kills the process/.exec(
+        summary,
+      ) ?? assert.fail(summary);
     const plain = await run(cluster, 'recover', '0', '--yes');
     assert.match(plain.stderr, /nothing was changed: server 0 cannot apply .* add --skip-entry/);
 
     const { code, stdout, stderr } = await run(cluster, 'recover', '--skip-entry', '--yes');
     assert.equal(code, 0, stdout + stderr);
-    assert.deepEqual(stdout.match(/(?<=Skipping request \d+:1:)\d .*"\w+"/g), [
+    assert.deepEqual(stdout.match(new RegExp(`(?<=Skipping request ${batch}:)\\d .*"\\w+"`, 'g')), [
       '2 (increment, key "counter"',
       '4 (increment, key "counter"',
       '5 (increment, key "second"',
     ]);
-    assert.match(stdout, /different result without it:[^]*:1:6 \(append, key "counter"\)/);
+    assert.match(
+      stdout,
+      new RegExp(`different result without it:[^]*${batch}:6 \\(append, key "counter"\\)`),
+    );
     await cluster.settled({ ids: cluster.ids });
     const keys = ['before', 'after', 'counter', 'second'];
     const expected = ['1', '2', `${POISON}0`, POISON];

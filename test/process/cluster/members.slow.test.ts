@@ -35,7 +35,9 @@ test('a server joins when it is added to the configuration, and dead servers and
   const [three, four] = [configOfFirst(cluster, 3), cluster.configFile];
   const votersOf = async (id: number): Promise<string | undefined> => {
     const status = await cluster.status(id);
-    return status?.leaderId === null ? undefined : status?.voters.toSorted().join(' ');
+    return status?.leaderId === null || status?.reconfiguring
+      ? undefined
+      : status?.voters.toSorted().join(' ');
   };
   await stop(await run(three));
 

@@ -36,10 +36,7 @@ describe('a cluster whose servers speak several dialects', () => {
       cluster.start(leader);
       await cluster.up();
     }
-    await until('all servers know the leader', async () => {
-      const rows = await Promise.all(cluster.ids.map((id) => cluster.status(id)));
-      return rows.every((row) => row?.leaderId === id);
-    });
+    await cluster.settled();
   }
 
   test('followers redirect to the leader in the dialect of the port', async () => {
