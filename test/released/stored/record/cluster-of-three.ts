@@ -31,7 +31,7 @@ export async function recordClusterOfThree(file: string): Promise<void> {
   ];
   await batches.execute({ ...position, number: 2 }, impossible, true);
   await cluster.settled();
-  await using _paused = await cluster.pause(cluster.ids, 'checkpoint');
+  await using _ = await cluster.pause(cluster.ids, 'checkpoint');
 
   await client.put('plain', 'in the log alone');
   await client.delete('deleted in the log alone');

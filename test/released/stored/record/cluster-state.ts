@@ -159,7 +159,6 @@ export async function recordClusterState(file: string): Promise<void> {
     await noteBackups(client, everyMs);
     return probes;
   };
-  await client.put('touched', 'a', { ttl: LONG_MS });
   await addRoles(client);
   const earlier = joinProbes(
     await completeImport(client),
@@ -171,8 +170,7 @@ export async function recordClusterState(file: string): Promise<void> {
   await cluster.leader();
   await client.get('none');
   const { lastApplied: checkpointed } = await cluster.settled();
-  await using _paused = await cluster.pause(cluster.ids, 'checkpoint');
-  await client.touch('touched', LONG_MS);
+  await using _ = await cluster.pause(cluster.ids, 'checkpoint');
 
   await changeAlarm(ports, 'DEACTIVATE', 'CORRUPT', 1);
   const probes = joinProbes(earlier, await addPhase('logged/', 'redisScriptBytesMax', 7_200_000));
@@ -265,7 +263,7 @@ async function recordRecovery(file: string, about: string, isKilled: boolean): P
   await client.put('leased', 'a', { lease: await client.lease({ ttl: LONG_MS }) });
   await sendRedis(client, 0, [['SET', 'expiring', 'a', 'PX', `${LONG_MS}`]]);
   await cluster.settled();
-  await using _paused = await cluster.pause(cluster.ids, 'checkpoint');
+  await using _ = await cluster.pause(cluster.ids, 'checkpoint');
   await client.put('in the log alone', 'a');
   const data = await observeData(client, ports, NO_PROBES);
   await cluster.kill('SIGKILL', ...cluster.ids);

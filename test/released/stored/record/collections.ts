@@ -144,7 +144,7 @@ async function record(file: string, cluster: ProcessCluster, listeners: Listener
   await run(subscriber, 'SUBSCRIBE', 'news');
   const phases = [await addPhase(client, ports, 'checkpointed/')];
   const { lastApplied: checkpointed } = await cluster.settled();
-  await using _paused = await cluster.pause(cluster.ids, 'checkpoint');
+  await using _ = await cluster.pause(cluster.ids, 'checkpoint');
   await client.touch('touched', LONG_MS);
   phases.push(await addPhase(client, ports, 'logged/'));
   await runAllCommands(ports);

@@ -19,7 +19,7 @@ export async function recordLogGaps(file: string): Promise<void> {
   const client = await connect({ servers: `127.0.0.1:${cluster.address(0).ClientPort}` });
   await client.put('checkpointed', 'a');
   const { lastApplied: checkpointed } = await cluster.settled();
-  await using _paused = await cluster.pause(cluster.ids, 'checkpoint');
+  await using _ = await cluster.pause(cluster.ids, 'checkpoint');
   disk.delay(SYNC_MS);
   const writes = [];
   for (let number = 0; number < WRITES; number++) {

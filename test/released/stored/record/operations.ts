@@ -86,7 +86,7 @@ export async function recordOperations(file: string): Promise<void> {
   await note('verification', LONG_MS, '');
   const earlier = await addCursor(client, 1);
   const { lastApplied: checkpointed } = await cluster.settled();
-  await using _paused = await cluster.pause(cluster.ids, 'checkpoint');
+  await using _ = await cluster.pause(cluster.ids, 'checkpoint');
   await client.touch('touched', LONG_MS);
 
   await addCache(client, 'logged/');

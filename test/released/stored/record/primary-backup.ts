@@ -16,7 +16,7 @@ export async function recordPrimaryBackup(file: string): Promise<void> {
   const client = await connect({ servers: `127.0.0.1:${cluster.address(0).ClientPort}` });
   await putAllKinds(client);
   await cluster.settled();
-  await using _paused = await cluster.pause(cluster.ids, 'checkpoint');
+  await using _ = await cluster.pause(cluster.ids, 'checkpoint');
   await client.put('plain', 'in the log alone');
   const { stateHash } = await cluster.converged();
   await Promise.all([cluster.kill('SIGKILL', ...cluster.ids), cluster.monitors.kill(0)]);

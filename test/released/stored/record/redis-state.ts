@@ -62,7 +62,7 @@ export async function recordRedisState(file: string): Promise<void> {
   await sendRedis(client, 0, [[IMPORT.apply, IMPORT_TOKEN, 'blocked', 'Redis does not respond']]);
   await client.settings.set('redisSubscriberBytesMax', 1_000_000);
   const { lastApplied: checkpointed } = await cluster.settled();
-  await using _paused = await cluster.pause(cluster.ids, 'checkpoint');
+  await using _ = await cluster.pause(cluster.ids, 'checkpoint');
   await client.touch('touched', LONG_MS);
 
   const probes = joinProbes(earlier, await addRedisState(client, ports, 'logged'));
