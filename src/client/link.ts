@@ -173,6 +173,8 @@ export class Link {
     }
     if (error.code !== 'UNAUTHENTICATED' || this.#login === null || error instanceof ProtectedModeError)
       return { kind: 'error', error };
+    // The cluster secret is no user's, so a second login with it would only hide the server's reason.
+    if (this.#options.credentials?.isOfSecret === true) return { kind: 'error', error };
     this.#login.begin(() => undefined);
     return { kind: 'error', error: retryable(error) };
   }

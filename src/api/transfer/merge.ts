@@ -127,7 +127,9 @@ export class InterruptedMerge extends KvraftError {
   readonly facts: string;
 
   constructor(cause: KvraftError, restored: number, total: number) {
-    const facts = `${cause.message}; at least ${restored} of ${counted(total, 'key')} were restored`;
+    const keys = counted(total, 'key');
+    const count = restored === 0 ? `${keys} remained` : `at least ${restored} of ${keys} were restored`;
+    const facts = `${cause.message}; ${count}`;
     super(cause.code, `${facts}: run the same command again to restore the rest`, {
       outcome: 'unknown',
       cause,

@@ -6,7 +6,7 @@ export function registerImport(program: Command): void {
   const parent = program
     .command('import')
     .summary('copy from etcd or Redis')
-    .description('import data from another store');
+    .description('import data from a running etcd or Redis; to read a file, use kvraft load');
   registerImportEtcd(parent);
   registerImportRedis(parent);
 }

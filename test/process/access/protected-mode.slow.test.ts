@@ -183,6 +183,7 @@ test(
     await site.run(`kvraft member add 2 ${THIRD}`);
     await site.start(`${secret} kvraft server 2 --join ${SERVER}:8000`, undefined, THIRD);
 
+    await assert.rejects(site.run('kvraft auth on', THIRD), /only an administrator can enable/);
     const steps = printed.split('\n').filter((line) => line.includes('$PASSWORD'));
     await site.run(['PASSWORD=secret', ...steps].join('\n'));
     assert.equal(await site.run(`KVRAFT_USER=admin KVRAFT_PASSWORD=secret ${remote}`, STRANGER), 'hello');

@@ -4,7 +4,8 @@ import { PROTECTED_MODE_PREFIX } from '../../../common/errors.ts';
 import type { Peer } from './peer.ts';
 
 /** The remedy for a server with a configuration file. */
-const CREATE_USERS = 'Run "kvraft user add <name> --role admin", and then "kvraft auth on" as that user';
+const CREATE_USERS =
+  'Run "kvraft user add <name> --role admin", and then "KVRAFT_USER=<name> kvraft auth on"';
 const TURN_OFF = 'restart it with KVRAFT_PROTECTED_MODE=false';
 
 /** Both remedies are sentences without their period. The text is ASCII on one line, so that every protocol can carry it. */

@@ -120,7 +120,7 @@ const fixed = (actual: string | number): Parameter => ({
   set: (value) =>
     value.toLowerCase() === String(actual).toLowerCase()
       ? undefined
-      : `in kvraft, its value is always '${actual}'`,
+      : `kvraft cannot change it from '${actual}' while the server runs`,
 });
 
 const maxmemory = (name: string): Parameter => ({
