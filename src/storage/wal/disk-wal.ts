@@ -193,7 +193,7 @@ export class DiskWal implements Wal {
 
   get unusedBytes(): number {
     const current = this.#current;
-    return (current === null ? 0 : current.size - current.end) + (this.#reserver.ready?.size ?? 0);
+    return (current === null ? 0 : current.size - current.end) + this.#reserver.bytes;
   }
 
   get newSegmentBytes(): number {
@@ -287,10 +287,9 @@ export class DiskWal implements Wal {
   }
 
   #replaceUnfit(): void {
-    if (this.#isUnfit(this.#reserver.ready) && this.#queue.length === 0) {
-      this.#reserver.release();
-      this.#reserveNext();
-    }
+    const { ready } = this.#reserver;
+    if (ready !== null && this.#isUnfit(ready) && this.#queue.length === 0)
+      this.#reserver.replace(!this.#renewed.has(ready));
     this.#pump();
   }
 
@@ -600,6 +599,7 @@ export class DiskWal implements Wal {
     this.#removing = false;
     this.#obsolete.shift();
     this.#reserver.tryAgain();
+    this.#reserver.removeUnfitSpares();
     this.#removeObsolete();
     this.#closeIfDone();
   }

@@ -21,7 +21,7 @@ const SPARES_MAX = 2;
 const RETRY_MS = 1_000;
 
 export interface ReserverOptions {
-  readonly sizes: Pick<SegmentSizes, 'bytes'>;
+  readonly sizes: Pick<SegmentSizes, 'bytes' | 'bytesMin'>;
   readonly prng: Prng;
   readonly clock: Clock;
   /** The spare files left by a previous process. */
@@ -45,7 +45,8 @@ export interface ReserverEvents {
  * simply retried.
  *
  * Files that the log no longer needs are reused. Creating a file means filling it with zeroes, which doubles
- * the bytes written, and freeing one blocks some disks for tens of milliseconds.
+ * the bytes written, and freeing one blocks some disks for tens of milliseconds. The last file beside the current
+ * segment is never freed, whatever its size, because another program could take its space.
  */
 export class SegmentReserver {
   readonly #vfs: Vfs;
@@ -101,24 +102,45 @@ export class SegmentReserver {
 
   /** A spare file stays only if it will become the next segment. */
   removeSpares(): void {
-    this.#removeSpares(this.#spares.slice(this.#ready === null && !this.#busy ? 1 : 0));
+    this.#removeSpares(this.#spares.slice(this.#ready === null ? 1 : 0));
   }
 
   removeAllSpares(): void {
     this.#removeSpares(this.#spares);
   }
 
-  /** Removes the spare files that have another size than new segments. */
+  /** Removes the spare files that have another size than new segments. The last one stays, and is truncated if it is too large. */
   removeUnfitSpares(): void {
-    this.#removeSpares(this.#spares.filter(({ size }) => size !== this.#options.sizes.bytes));
+    if (this.#busy) return;
+    const { bytes } = this.#options.sizes;
+    const unfit = this.#spares.filter(({ size }) => size !== bytes);
+    const last = this.#ready === null && unfit.length === this.#spares.length ? unfit.pop() : undefined;
+    this.#removeSpares(unfit);
+    if (last !== undefined)
+      this.#spares = [this.#truncated(last, bytes)].filter((spare) => spare !== undefined);
   }
 
-  /** Removes the reserved segment, so that it can be reserved again with another size. */
-  release(): void {
-    const { file, path } = this.take();
+  /** Reserves the ready segment again with the current size, in the same file if `reusesFile`. */
+  replace(reusesFile: boolean): void {
+    const { file, path, size, sequence } = this.take();
     file.close();
-    // A file that stays, also after a crash, is an empty segment. It is replaced or adopted.
-    this.#attempt(() => this.#vfs.remove(path));
+    const spare = { path: path + SPARE_SUFFIX, size };
+    if (!reusesFile || this.#spares.length > 0 || this.#attempt(() => this.#vfs.rename(path, spare.path))) {
+      // A file that stays, also after a crash, is an empty segment. It is replaced or adopted.
+      this.#attempt(() => this.#vfs.remove(path));
+      return this.reserve(sequence, 0);
+    }
+    // A segment that is shorter than its header says counts as damaged, so the name changes durably first.
+    this.#wanted = sequence;
+    this.#bytesMin = 0;
+    this.#busy = true;
+    this.#directory.sync((error) => {
+      this.#busy = false;
+      if (this.#closed !== null) return this.#closed();
+      if (error !== null) return this.#events.onFatal(error);
+      this.#spares.push(spare);
+      this.#create();
+    });
   }
 
   /** Takes over a segment that a previous process reserved. */
@@ -156,7 +178,8 @@ export class SegmentReserver {
    * durable: it keeps the file as a spare or frees it, and then calls back.
    */
   retire({ path, size }: Segment): ReturnType<Vfs['detach']> {
-    if (size !== this.#options.sizes.bytes || this.#spares.length >= SPARES_MAX)
+    const isLast = this.#ready === null && this.#spares.length === 0;
+    if (!isLast && (size !== this.#options.sizes.bytes || this.#spares.length >= SPARES_MAX))
       return this.#vfs.detach(path);
     const spare = path + SPARE_SUFFIX;
     this.#vfs.rename(path, spare);
@@ -181,7 +204,32 @@ export class SegmentReserver {
     for (const { path } of spares) this.#attempt(() => this.#vfs.remove(path));
   }
 
-  #create(): void {
+  /** Returns the spare with at most this size, or removes it if it cannot be truncated. */
+  #truncated(spare: Spare, size: number): Spare | undefined {
+    if (spare.size <= size) return spare;
+    const error = this.#attempt(() => {
+      const file = this.#vfs.open(spare.path, false);
+      try {
+        file.truncateSync(size);
+        file.syncSync();
+      } finally {
+        file.close();
+      }
+    });
+    if (error === null) return { ...spare, size };
+    this.#removeSpares([spare]);
+    return undefined;
+  }
+
+  /** Prefers the newest spare, which is the most likely to be in the page cache. */
+  #takeSpare(bytesMin: number, bytesMax: number): Spare | undefined {
+    const at = this.#spares.findLastIndex(({ size }) => size >= bytesMin);
+    const [spare] = at < 0 ? [] : this.#spares.splice(at, 1);
+    return spare && this.#truncated(spare, bytesMax);
+  }
+
+  /** With `smaller`, the segment takes the size of that spare file. */
+  #create(smaller?: Spare): void {
     this.#retry?.cancel();
     this.#retry = null;
     assert(this.#wanted !== null && !this.#busy, 'a segment is requested and none is being created');
@@ -189,10 +237,10 @@ export class SegmentReserver {
     const path = `${this.#directory.path}/${segmentName(sequence)}`;
     const { prng, sizes } = this.#options;
     const id = 1 + prng.below(2 ** 32 - 1);
-    const size = Math.max(sizes.bytes, this.#bytesMin);
-    // Use the newest spare, which is the most likely to be in the page cache.
-    const spare = this.#spares.at(-1)?.size === size ? this.#spares.pop()?.path : undefined;
-    const from = spare ?? path + UNFINISHED_SUFFIX;
+    const wantedBytes = Math.max(sizes.bytes, this.#bytesMin);
+    const spare = smaller ?? this.#takeSpare(wantedBytes, wantedBytes);
+    const size = spare?.size ?? wantedBytes;
+    const from = spare?.path ?? path + UNFINISHED_SUFFIX;
     this.#busy = true;
     const made = (error: Error | null, file: VfsFile | null): void => {
       const renameError = error ?? this.#attempt(() => this.#vfs.rename(from, path));
@@ -212,7 +260,7 @@ export class SegmentReserver {
       else writeHeader(file, encodeSegmentHeader({ id, sequence, size }), made);
     };
     if (spare === undefined) this.#vfs.createPreallocated(from, size, opened);
-    else this.#openSpare(spare, opened);
+    else this.#openSpare(spare.path, opened);
   }
 
   #openSpare(path: string, done: (error: Error | null, file: VfsFile | null) => void): void {
@@ -235,6 +283,7 @@ export class SegmentReserver {
     }
     this.#ready = segment;
     this.#wanted = null;
+    this.removeUnfitSpares();
     this.#report(null);
     this.#events.onSettled();
   }
@@ -248,6 +297,9 @@ export class SegmentReserver {
       this.#closed();
       return;
     }
+    const bytesMin = Math.max(this.#bytesMin, this.#options.sizes.bytesMin);
+    const smaller = codeOf(error) === 'ENOSPC' ? this.#takeSpare(bytesMin, Infinity) : undefined;
+    if (smaller !== undefined) return this.#create(smaller);
     this.#retry = this.#options.clock.setTimer(RETRY_MS, () => this.#create());
     this.#report(error);
     this.#events.onSettled();

@@ -9,8 +9,8 @@ const SHRINK_AFTER_MS = 120_000;
 
 /** Chooses the size of new segments from the write rate and the disk space (docs/adr/0067-sizes-follow-the-disk.md). */
 export class SegmentSizes {
+  readonly bytesMin: number;
   readonly #quietBytes: number;
-  readonly #bytesMin: number;
   readonly #bytesMax: number;
   /** The size that suits the write rate, and the largest size that the disk allows. */
   #wantedBytes: number;
@@ -24,7 +24,7 @@ export class SegmentSizes {
     const sizeOf = ({ share, bytesMin }: typeof QUIET): number =>
       Math.min(bytesMax, Math.max(bytesMin, Math.floor(share * bytesMax)));
     this.#quietBytes = sizeOf(QUIET);
-    this.#bytesMin = sizeOf(SMALLEST);
+    this.bytesMin = sizeOf(SMALLEST);
     this.#bytesMax = bytesMax;
     this.#allowedBytes = bytesMax;
     this.#wantedBytes = Math.max(this.#quietBytes, this.#largestWithin(lastBytes));
@@ -57,7 +57,7 @@ export class SegmentSizes {
 
   #largestWithin(limitBytes: number): number {
     let bytes = this.#bytesMax;
-    while (bytes > limitBytes && bytes > this.#bytesMin) bytes = Math.floor(bytes / STEP);
-    return Math.max(bytes, this.#bytesMin);
+    while (bytes > limitBytes && bytes > this.bytesMin) bytes = Math.floor(bytes / STEP);
+    return Math.max(bytes, this.bytesMin);
   }
 }

@@ -277,7 +277,7 @@ test('segments grow under load, keep their size across a restart, and shrink whe
     bench.scheduler.runFor(60_000);
     settle(bench, Infinity);
   }
-  assert.deepEqual(sizesOf(bench), [64]);
+  assert.deepEqual(sizesOf(bench), [64, 64], 'the current segment and a spare');
   assert.equal(bench.powerLost().baseIndex, last + 1);
 });
 
@@ -292,6 +292,22 @@ test('a limit keeps segments small under load, and frees the space of larger one
   settle(bench, 1);
   assert.ok(sizesOf(bench).every((size) => size === 4));
   assert.deepEqual(bench.incarnation.space, []);
+});
+
+test('the log continues in its own files while another program takes all that it frees', () => {
+  const bench = new WalBench({ segmentBytes: 2 ** 20 });
+  churn(bench, 20, 1_000);
+  bench.disk.capacityBytes = 0;
+  // The write rate asks for larger segments, and the limit then for smaller ones.
+  for (const limitBytes of [Infinity, 16_384, Infinity]) {
+    for (let count = 0; count < 40; count++) {
+      settle(bench, limitBytes);
+      const last = churn(bench, 1, 1);
+      assert.equal(bench.wal.durableIndex, last);
+    }
+  }
+  assert.deepEqual(sizesOf(bench), [16, 16]);
+  assert.equal(bench.powerLost().baseIndex, 140);
 });
 
 test('the first write to a block covers all of it, and the padding never reaches records or extends a file', (t) => {
