@@ -59,6 +59,8 @@ export class SegmentReserver {
   /** The size that it needs at least, for a record that is waiting. */
   #bytesMin = 0;
   #busy = false;
+  /** The size of the existing file that is being turned into a segment. */
+  #reusedBytes = 0;
   /** Why the last attempt failed. */
   #error: Error | null = null;
   #retry: Timer | null = null;
@@ -133,6 +135,7 @@ export class SegmentReserver {
     // A segment that is shorter than its header says counts as damaged, so the name changes durably first.
     this.#wanted = sequence;
     this.#bytesMin = 0;
+    this.#reusedBytes = size;
     this.#busy = true;
     this.#directory.sync((error) => {
       this.#busy = false;
@@ -170,7 +173,8 @@ export class SegmentReserver {
 
   /** The total size of the reserved segment and the spare files. */
   get bytes(): number {
-    return this.#spares.reduce((sum, { size }) => sum + size, this.#ready?.size ?? 0);
+    const nextBytes = this.#busy ? this.#reusedBytes : (this.#ready?.size ?? 0);
+    return this.#spares.reduce((sum, { size }) => sum + size, nextBytes);
   }
 
   /**
@@ -241,6 +245,7 @@ export class SegmentReserver {
     const spare = smaller ?? this.#takeSpare(wantedBytes, wantedBytes);
     const size = spare?.size ?? wantedBytes;
     const from = spare?.path ?? path + UNFINISHED_SUFFIX;
+    this.#reusedBytes = spare?.size ?? 0;
     this.#busy = true;
     const made = (error: Error | null, file: VfsFile | null): void => {
       const renameError = error ?? this.#attempt(() => this.#vfs.rename(from, path));
