@@ -4,6 +4,10 @@
  */
 export interface StateFile {
   readonly bytes: number;
+  /** The size up to which appends need no free disk space, if the file was a spare. */
+  readonly allocatedBytes?: number;
+  /** True if appended bytes have not fit on the disk. Checkpoints fail until they do, or until the file is dropped. */
+  readonly isStuck?: boolean;
   /** Appends bytes. The caller must not modify them until `written` is called. */
   append(bytes: Uint8Array, written?: () => void): void;
   /**
@@ -31,9 +35,17 @@ export interface StateFiles {
   open(name: string, bytes: number, sums?: () => FileSums): StateFile | null;
   /** Reports damage that a read has found. Throwing is not enough, because a protocol may only pass the error to its client. */
   reportDamage?(error: Error): void;
+  /** Notes that the state no longer refers to a file, so that later checkpoints do not wait for its unwritten bytes. */
+  drop?(name: string): void;
   remove(name: string): void;
   /** The free disk space once pending appends and removals are done. Absent if the space is unknown. */
   freeBytes?(): number;
+  /** True if the disk had next to no free space at the last call of `freeBytes`, or if an append has not fit. Appends then fit only into spare files. */
+  readonly isFull?: boolean;
+  /** The sizes of the spare files. */
+  readonly spareSizes?: readonly number[];
+  /** Like `open` for a new file, in the largest spare file. Returns null if that fails. */
+  openSpare?(name: string, sums?: () => FileSums): StateFile | null;
 }
 
 /** The storage methods that `EntryFiles` uses. */

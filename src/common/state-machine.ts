@@ -47,6 +47,8 @@ export interface SpaceUser {
   reclaim(isUrgent: boolean): void;
   /** True until those checkpoints have begun. */
   readonly isDefragmenting: boolean;
+  /** True if the disk is full, but spare files have space for the next changes and for collecting any file afterwards. */
+  readonly hasSpares?: boolean;
   /** Gives up all that this server can do without, because its disk is full. */
   shed(): void;
   /** True if `shed` would free history that is not compacted. */

@@ -47,6 +47,13 @@ export class SmallDisk {
     this.#filler ??= setInterval(() => this.fill(), 5);
   }
 
+  /** Ends `keepFull` and leaves the disk full. */
+  stopFilling(): void {
+    clearInterval(this.#filler);
+    this.#filler = undefined;
+    this.fill();
+  }
+
   /** Resizes the file system so that about this much is free. Unlike `fill`, this takes no time. */
   resizeToLeave(freeBytes: number): void {
     const { blocks, bfree, bsize } = statfsSync(this.folder);

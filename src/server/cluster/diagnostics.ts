@@ -106,7 +106,7 @@ export class Diagnostics {
       // The used blocks have the same unit as the available ones.
       space.bavail = space.blocks - space.bfree;
       const usedBytes = freeBlockBytes(space);
-      const ownBytes = wal.bytesOnDisk + store.bytesOnDisk + (store.pinned?.bytes ?? 0);
+      const ownBytes = wal.bytesOnDisk + store.bytesOnDisk + store.heldBytes + (store.pinned?.bytes ?? 0);
       if (usedBytes === Infinity) return undefined;
       const { cacheBytes } = machine.space;
       return { ownBytes, otherBytes: Math.max(0, usedBytes - ownBytes), cacheBytes };
@@ -151,7 +151,7 @@ export class Diagnostics {
       },
       () => (this.diskFreeBytes = null),
     );
-    this.stateFileBytes = store.entryBytesOnDisk + store.freePageBytes;
+    this.stateFileBytes = store.mappedBytes;
     return {
       changes: machine.changeCount,
       reads: this.#parts.service.activity.keysRead,

@@ -61,6 +61,10 @@ export class FileSpace implements SpaceUser {
     return this.#history.main.uncompacted.bytes + this.#history.redis.uncompacted.bytes > 0;
   }
 
+  get hasSpares(): boolean {
+    return this.#values.hasSpares;
+  }
+
   get unsavedBytes(): number {
     return this.#pages.unwrittenBytes;
   }
@@ -86,6 +90,11 @@ export class FileSpace implements SpaceUser {
 
   shed(): void {
     this.#history.dropAll();
+  }
+
+  /** The checkpoint of a full disk has no space for the history of its removals. Only a server has measured its disk, and can do without it. */
+  shedIfFull(): void {
+    if (this.usableBytes < Infinity && this.#values.isDiskFull()) this.shed();
   }
 
   /** Like `defragment`, but watches keep their most recent changes. */

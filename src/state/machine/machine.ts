@@ -535,6 +535,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   save(bytesMax = Infinity): boolean {
     this.#parts.changes.save();
     if (!this.#parts.redis.pages.save(bytesMax) || !this.#parts.keys.expiry.save(bytesMax)) return false;
+    this.space.shedIfFull();
     const { main, redis } = this.#parts.history;
     if (!this.#parts.storage.separate(bytesMax, main.start, redis.start)) return false;
     this.#parts.sessions.save();

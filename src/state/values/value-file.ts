@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import type { StateFile, StateFiles } from '../../common/state-files.ts';
+import type { FileSums, StateFile, StateFiles } from '../../common/state-files.ts';
 import type { StateKey } from '../../storage/store/store.ts';
 import { type Buffers, EntryLog } from '../format/entry-log.ts';
 import { HEADER_BYTES, entryEnd, keyAt, keyEnd } from '../format/keyed-entry.ts';
@@ -38,20 +38,20 @@ export class ValueFile {
   readonly #log: EntryLog;
   #checksum: number;
 
-  /** Opens the file, or creates it if it is empty. Throws `STORE_DAMAGED`. */
+  /** Opens the file, or creates it if it is empty, in a spare file if `usesSpare`. Throws `STORE_DAMAGED`. */
   constructor(
     files: StateFiles,
     buffers: Buffers,
     { number, bytes, checksum, valueBytes, usedBytes }: SavedFile,
+    usesSpare = false,
   ) {
     this.number = number;
     this.valueBytes = valueBytes;
     this.usedBytes = usedBytes;
     this.#checksum = checksum;
-    const file = files.open(fileName(number), bytes, () => ({
-      blockBytes: Infinity,
-      sums: [this.#checksum],
-    }));
+    const name = fileName(number);
+    const sums = (): FileSums => ({ blockBytes: Infinity, sums: [this.#checksum] });
+    const file = (usesSpare ? files.openSpare?.(name, sums) : null) ?? files.open(name, bytes, sums);
     if (file === null) throw damagedFile(number, `is missing or shorter than ${bytes} bytes`);
     this.#file = file;
     const append: StateFile['append'] = (more, written) => {
@@ -63,6 +63,16 @@ export class ValueFile {
 
   get bytes(): number {
     return this.#log.end;
+  }
+
+  /** How much can be appended without free disk space. */
+  get unusedBytes(): number {
+    return Math.max(0, (this.#file.allocatedBytes ?? 0) - this.bytes);
+  }
+
+  /** See `StateFile.isStuck`. */
+  get isStuck(): boolean {
+    return this.#file.isStuck === true;
   }
 
   /** Appends a copy of the value. It counts as unused until the caller adds it to `usedBytes`. */

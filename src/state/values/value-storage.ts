@@ -3,6 +3,7 @@ import type { StateFiles } from '../../common/state-files.ts';
 import type { RangeOptions, StateKey, StateStorage } from '../../storage/store/store.ts';
 import { Buffers } from '../format/entry-log.ts';
 import type { Share } from '../format/history-shares.ts';
+import { entryBytes } from '../format/keyed-entry.ts';
 import { prefixRange } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import {
@@ -40,6 +41,9 @@ const FILE_DISK_SHARE = 1 / 64;
 /** About half of the reserve. */
 const HEADROOM_FILES = 4;
 const HEADROOM_BYTES_MAX = 64 * 1024 * 1024;
+/** On a full disk, copies leave this much of the spare files to the changes of the next checkpoint, or else take at most this share. */
+const SPARE_HEADROOM_BYTES = 4 * 1024 * 1024;
+const COPIED_SPARE_SHARE = 7 / 8;
 
 /** Work is measured in bytes copied. These are the equivalents of a key lookup, a retained reference and a scanned byte. */
 const LOOKUP_COST = 256;
@@ -207,6 +211,20 @@ export class ValueStorage implements StateStorage {
     return (
       bytes - bytesBefore(this.#retained.main, mainStart) - bytesBefore(this.#retained.redis, redisStart)
     );
+  }
+
+  /** Measures the disk. See `StateFiles.isFull`. */
+  isDiskFull(): boolean {
+    const { files } = this.#storage;
+    if (files.isFull === undefined) return false;
+    files.freeBytes?.();
+    return files.isFull;
+  }
+
+  /** See `SpaceUser.hasSpares`. */
+  get hasSpares(): boolean {
+    const bytes = this.#spareBytes([]) - SPARE_HEADROOM_BYTES;
+    return bytes >= 0 && this.#files.values().every((file) => copiedBytes(file) <= bytes);
   }
 
   /** See `SpaceUser.fitTo`. */
@@ -380,9 +398,20 @@ export class ValueStorage implements StateStorage {
 
   /** Writes a value for which the caller stores one reference. */
   #append(key: StateKey, value: Uint8Array): Reference {
-    const file = this.#active === null || this.#isFull(this.#active) ? this.#beginFile() : this.#active;
+    const file = this.#fileFor(entryBytes(key, value));
     file.usedBytes += value.length;
     return file.append(key, value);
+  }
+
+  /** On a full disk, values go to space that is already allocated, for as long as there is any. */
+  #fileFor(bytes: number): ValueFile {
+    const active = this.#active;
+    const { files } = this.#storage;
+    if (files.isFull === true) {
+      if (active !== null && active.unusedBytes >= bytes) return active;
+      if (files.spareSizes?.some((size) => size >= bytes) === true) return this.#beginFile(true);
+    }
+    return active === null || this.#isFull(active) ? this.#beginFile(false) : active;
   }
 
   #isFull({ bytes }: ValueFile): boolean {
@@ -391,20 +420,15 @@ export class ValueStorage implements StateStorage {
     return bytes >= Math.min(growth * this.#options.valueFileBytesMin, this.#fileBytesMax);
   }
 
-  #beginFile(): ValueFile {
+  #beginFile(usesSpare: boolean): ValueFile {
     this.#active?.seal();
-    this.#active = this.#openFile({
-      number: this.#nextFile++,
-      bytes: 0,
-      checksum: 0,
-      valueBytes: 0,
-      usedBytes: 0,
-    });
+    const empty = { number: this.#nextFile++, bytes: 0, checksum: 0, valueBytes: 0, usedBytes: 0 };
+    this.#active = this.#openFile(empty, usesSpare);
     return this.#active;
   }
 
-  #openFile(saved: SavedFile): ValueFile {
-    const file = new ValueFile(this.#storage.files, this.#buffers, saved);
+  #openFile(saved: SavedFile, usesSpare = false): ValueFile {
+    const file = new ValueFile(this.#storage.files, this.#buffers, saved, usesSpare);
     this.#files.set(file.number, file);
     return file;
   }
@@ -436,8 +460,17 @@ export class ValueStorage implements StateStorage {
   #collect(): number {
     if (this.#collection === null) {
       const { valueFileBytesMin } = this.#options;
-      const garbage = chooseGarbage([...this.#files.values()], valueFileBytesMin, this.#defragmentation);
-      const files = garbage.length === 0 ? [] : this.#thoseThatFit(garbage);
+      const all = [...this.#files.values()];
+      // Rewriting nearly full files is slow, so it ends as soon as it has refilled the spare files.
+      if (this.#defragmentation?.denseShare === DENSE_SHARES.urgent && this.hasSpares)
+        this.#defragmentation = { ...this.#defragmentation, denseShare: DENSE_SHARES.normal };
+      // No checkpoint succeeds while it includes a stuck file, so the spare files are for its values first.
+      const stuck = withinSpace(
+        all.filter(({ isStuck }) => isStuck),
+        COPIED_SPARE_SHARE * this.#spareBytes([]),
+      );
+      const garbage = stuck.length > 0 ? stuck : chooseGarbage(all, valueFileBytesMin, this.#defragmentation);
+      const files = garbage.length === 0 || garbage === stuck ? garbage : this.#thoseThatFit(garbage);
       if (files.length === 0) {
         // If space is short, continue once this checkpoint is durable and has removed the collected files.
         if (garbage.length > 0 && this.#hasWork) this.#budget = 0;
@@ -463,8 +496,22 @@ export class ValueStorage implements StateStorage {
    */
   #thoseThatFit(garbage: readonly ValueFile[]): ValueFile[] {
     const freeBytes = (this.#storage.files.freeBytes?.() ?? Infinity) - this.#copiedBytes;
-    const files = withinSpace(garbage, (freeBytes - this.#headroomBytes) / 2);
-    return files.length > 0 || this.#hasWork ? files : withinSpace(garbage, freeBytes / 2);
+    const spareBytes = this.#spareBytes(garbage);
+    const files = withinSpace(
+      garbage,
+      Math.max((freeBytes - this.#headroomBytes) / 2, spareBytes - SPARE_HEADROOM_BYTES),
+    );
+    if (files.length > 0 || this.#hasWork) return files;
+    return withinSpace(garbage, Math.max(freeBytes / 2, COPIED_SPARE_SHARE * spareBytes));
+  }
+
+  /** The allocated space that a full disk has for values, while these files are collected. */
+  #spareBytes(collected: readonly ValueFile[]): number {
+    const { isFull = false, spareSizes = [] } = this.#storage.files;
+    if (!isFull) return 0;
+    const active = this.#active;
+    const unusedBytes = active === null || collected.includes(active) ? 0 : active.unusedBytes;
+    return spareSizes.reduce((sum, size) => sum + size, unusedBytes);
   }
 
   get #headroomBytes(): number {
@@ -494,10 +541,12 @@ export class ValueStorage implements StateStorage {
     for (const file of files) {
       if (file.usedBytes !== 0) throw damagedFile(file.number, 'does not list all of its values');
       this.#files.delete(file.number);
-      // Its unwritten values could otherwise keep the checkpoint that drops it from fitting on the disk.
-      if (this.#storage.isUnsaved?.(fileName(file.number)) === true)
-        this.#storage.files.remove(fileName(file.number));
-      else this.#collected.push(file);
+      const name = fileName(file.number);
+      if (this.#storage.isUnsaved?.(name) === true) this.#storage.files.remove(name);
+      else {
+        this.#storage.files.drop?.(name);
+        this.#collected.push(file);
+      }
     }
     return undefined;
   }

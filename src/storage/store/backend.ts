@@ -55,6 +55,8 @@ export interface BackendFiles extends StateFiles {
   readonly pinnedBytes: number;
   /** Whether a file was created after the last durable write. */
   isNew(name: string): boolean;
+  /** Notes that the next write refers only to what the files hold now. On a full disk, later appends would make it fail. */
+  noteFreeze(): void;
 }
 
 export type Done = (error: Error | null) => void;
@@ -73,6 +75,11 @@ export interface StoreBackend {
   readonly entryBytesOnDisk: number;
   /** See `Store.freePageBytes`. Default: 0. */
   readonly freePageBytes?: number;
+  /** See `Store.mappedBytes`. Default: `entryBytesOnDisk`. */
+  readonly mappedBytes?: number;
+  /** See `Store.heldBytes`. Default: 0. */
+  readonly heldBytes?: number;
+  holdSpace?(): void;
   /** Null if files are stored as ordinary entries. Data appended to a file becomes durable with the next write. */
   readonly files: BackendFiles | null;
   /** See `StateFiles.freeBytes`. Only for a backend without `files`. */

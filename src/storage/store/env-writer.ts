@@ -3,10 +3,12 @@ import { assert } from '../../base/assert.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { stateClosed } from './backend.ts';
 import { sortedRecords, type StoredRecord } from './batch-format.ts';
+import { truncateTo } from './lmdb-held-space.ts';
 import { LAST_KEY, POSITION_KEY } from './keys.ts';
-import type { Env } from './lmdb-env.ts';
+import { pagedBytes, type Env } from './lmdb-env.ts';
 import { endPrintedLine, failureOf, freeIn, throwCause } from './lmdb-failures.ts';
-import { removeJournal, writeJournal } from './lmdb-journal.ts';
+import { DATA_FILE, dataFileBytes } from './lmdb-file.ts';
+import { trimJournal, writeJournal } from './lmdb-journal.ts';
 import { sparseRun } from './lmdb-pack.ts';
 import { EnvReader } from './lmdb-reader.ts';
 import { EnvStates } from './lmdb-states.ts';
@@ -142,12 +144,20 @@ export class EnvWriter {
     return next;
   }
 
-  /** Removes the journal, unless it holds an incomplete write. */
-  removeJournal(): void {
+  /** The space that the file holds for new pages. */
+  get heldBytes(): number {
+    return Math.max(0, dataFileBytes(this.#directory) - pagedBytes(this.#env));
+  }
+
+  /** Frees the held space beyond these amounts. A journal that holds an incomplete write stays. */
+  trim(journalBytes: number, pageBytes: number): void {
     this.#assertUsable();
     const stored = this.position();
     if (stored !== null && !decodePosition(stored, this.#directory).hasJournal)
-      removeJournal(this.#directory);
+      trimJournal(this.#directory, journalBytes);
+    // On Windows, LMDB itself extends the file to the size of its map.
+    if (process.platform !== 'win32')
+      truncateTo(`${this.#directory}/${DATA_FILE}`, pagedBytes(this.#env) + pageBytes);
   }
 
   /** Reads the environment's encoded position record. Returns null while the environment is being staged. */
@@ -191,9 +201,10 @@ export class EnvWriter {
     }
   }
 
+  /** The space for new pages. */
   get #freeBytes(): number {
     try {
-      return freeIn(this.#directory);
+      return freeIn(this.#directory) + this.heldBytes;
     } catch {
       // The space is unknown, so only a failed write can show that the disk is full.
       return Infinity;

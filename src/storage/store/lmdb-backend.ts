@@ -17,13 +17,14 @@ import {
 import { mayHoldFileChunks, readRecords, recordBytes, writeRecord } from './batch-format.ts';
 import { removeRuns, Runs } from './bulk/runs.ts';
 import type { Generation } from './generation.ts';
+import { heldBytesOf, LEFT_BYTES_MIN, REFILL_SHARE, sizeOf, type Allocation } from './lmdb-held-space.ts';
 import { POSITION_KEY } from './keys.ts';
 import { removeCopy } from './lmdb-copy.ts';
 import { LmdbDirectory } from './lmdb-directory.ts';
-import { openEnv, usedBytes } from './lmdb-env.ts';
+import { openEnv, pagedBytes, usedBytes } from './lmdb-env.ts';
 import { errorOf, failureOf, freeIn } from './lmdb-failures.ts';
-import { DATA_FILE, dataFileBytes } from './lmdb-file.ts';
-import { readJournal } from './lmdb-journal.ts';
+import { DATA_FILE, dataFileBytes, LOCK_BYTES, SPARE_LOCK_FILE } from './lmdb-file.ts';
+import { journalPath, readJournal } from './lmdb-journal.ts';
 import { commitMove, type MovedTree } from './lmdb-move.ts';
 import { EnvReader } from './lmdb-reader.ts';
 import { verifyPages, type VerifiedPages } from './lmdb-scrub.ts';
@@ -109,6 +110,7 @@ class LmdbBackend implements StoreBackend {
   #checkpointsUntilShrink = 0;
   /** Null except during a bulk load. */
   #runs: Runs | null = null;
+  #isAllocating = false;
   #isClosed = false;
 
   constructor(directory: string, startThread: () => WriterThread, prefetcher: DiskPrefetcher) {
@@ -129,6 +131,7 @@ class LmdbBackend implements StoreBackend {
       closeEnv(this.#states, () => undefined);
       throw error;
     }
+    this.files.keepsSpares = this.#heldPageBytes > 0;
     this.#directory.removeLeftovers(this.#name);
     removeCopy(this.#path);
     removeRuns(this.#path);
@@ -144,7 +147,7 @@ class LmdbBackend implements StoreBackend {
   }
 
   get bytesOnDisk(): number {
-    return dataFileBytes(this.#path) + this.files.bytes + (this.#runs?.bytes ?? 0);
+    return this.#pagedBytes + this.files.bytes + (this.#runs?.bytes ?? 0);
   }
 
   get entryBytesOnDisk(): number {
@@ -152,7 +155,15 @@ class LmdbBackend implements StoreBackend {
   }
 
   get freePageBytes(): number {
-    return dataFileBytes(this.#path) - usedBytes(this.#states.env);
+    return this.#pagedBytes - usedBytes(this.#states.env);
+  }
+
+  get mappedBytes(): number {
+    return dataFileBytes(this.#path);
+  }
+
+  get heldBytes(): number {
+    return this.#heldPageBytes + sizeOf(journalPath(this.#path)) + this.files.spareBytes;
   }
 
   get isInterrupted(): boolean {
@@ -213,6 +224,28 @@ class LmdbBackend implements StoreBackend {
     if (this.#runs !== null) this.#runs.isEnding = true;
   }
 
+  holdSpace(): void {
+    if (this.#runs !== null || this.#isClosed || this.#isAllocating || this.#shrinking.length > 0) return;
+    this.files.keepsSpares = this.#heldPageBytes > 0;
+    this.files.trimSpares(this.#wantedHeldBytes);
+    const file = this.#missingSpace();
+    if (file === undefined) return;
+    const directory = this.#path;
+    this.#isAllocating = true;
+    // Checkpoints wait meanwhile, so each turn extends one file. After a failure, the next call tries again.
+    const end = (error: Error | null): void => {
+      this.#isAllocating = false;
+      if (directory !== this.#path) return;
+      this.files.addSpare(file.path);
+      this.#endTurn();
+      if (error === null) this.holdSpace();
+    };
+    this.#inTurn(() => {
+      if (directory !== this.#path || this.#isClosed || this.#shrinking.length > 0) return end(null);
+      this.#writer.request({ type: 'allocate', directory, file }, 'cannot hold disk space', end);
+    });
+  }
+
   shrink(done: Done, spareBytes: number, erases = false): void {
     if (this.#runs !== null) return queueMicrotask(() => done(isLoading()));
     if (this.#isClosed) return queueMicrotask(() => done(stateClosed()));
@@ -221,9 +254,14 @@ class LmdbBackend implements StoreBackend {
       return void this.#shrinking.push(() => this.shrink(done, spareBytes, erases));
     if (this.#shrinking.push(done) > 1) return;
     const directory = this.#path;
-    this.#writer.request({ type: 'remove-journal', directory }, 'cannot remove the journal', (error) =>
+    const pageBytes = this.#wantedHeldBytes;
+    // The journal and the spare files can contain deleted values.
+    const releases = erases && !this.files.isFull;
+    const request = { type: 'trim', directory, journalBytes: releases ? 0 : pageBytes, pageBytes } as const;
+    this.#writer.request(request, 'cannot shrink the state', (error) =>
       this.#continueShrink(directory, error, () => {
-        if ((erases || this.#isWorthShrinking) && this.#fitsCopy(spareBytes)) this.#copy();
+        this.files.trimSpares(releases ? 0 : pageBytes);
+        if ((erases ? releases : this.#isWorthShrinking) && this.#fitsCopy(spareBytes)) this.#copy();
         else if (erases) this.#endShrink(new Error('the disk has no space for a copy of the database'));
         else this.#pack('', spareBytes);
       }),
@@ -355,9 +393,40 @@ class LmdbBackend implements StoreBackend {
     );
   }
 
+  /** The size of LMDB's file without the space that it holds for new pages. */
+  get #pagedBytes(): number {
+    return Math.min(dataFileBytes(this.#path), pagedBytes(this.#states.env));
+  }
+
+  get #heldPageBytes(): number {
+    return dataFileBytes(this.#path) - this.#pagedBytes;
+  }
+
+  get #wantedHeldBytes(): number {
+    return heldBytesOf(this.bytesOnDisk, this.files.isFull);
+  }
+
+  /** Returns a file that holds too little space, and that the disk can afford to extend. */
+  #missingSpace(): Allocation | undefined {
+    const bytes = this.#wantedHeldBytes;
+    if (bytes === 0) return undefined;
+    const affordableBytes = this.files.freeBytes() - LEFT_BYTES_MIN;
+    const isMissing = (file: Allocation, slackBytes: number): boolean => {
+      const missingBytes = file.bytes - sizeOf(file.path);
+      return slackBytes < missingBytes && missingBytes <= affordableBytes;
+    };
+    const lock = { path: `${this.#path}/${SPARE_LOCK_FILE}`, bytes: LOCK_BYTES };
+    const pages = { path: this.#dataFile, bytes: this.#pagedBytes + bytes };
+    const journal = { path: journalPath(this.#path), bytes };
+    return (
+      [pages, journal].find((file) => isMissing(file, (1 - REFILL_SHARE) * bytes)) ??
+      [lock, this.files.missingSpare(bytes) ?? []].flat().find((file) => isMissing(file, 0))
+    );
+  }
+
   /** Whether the file can be shrunk, and its free pages take at least this many bytes and this share of it. */
   #hasFree(bytesMin: number, shareMin: number): boolean {
-    return CAN_SHRINK && this.freePageBytes >= Math.max(bytesMin, shareMin * dataFileBytes(this.#path));
+    return CAN_SHRINK && this.freePageBytes >= Math.max(bytesMin, shareMin * this.#pagedBytes);
   }
 
   #shrinkIfSparse(): void {
@@ -373,7 +442,7 @@ class LmdbBackend implements StoreBackend {
   }
 
   #fitsCopy(spareBytes: number): boolean {
-    return freeIn(this.#path) >= COPY_SHARE * this.entryBytesOnDisk + spareBytes;
+    return freeIn(this.#path) >= COPY_SHARE * this.entryBytesOnDisk + this.#heldPageBytes + spareBytes;
   }
 
   /** Runs the next step of a shrink, unless the last one has failed or the state has been closed or replaced. */
@@ -430,12 +499,11 @@ class LmdbBackend implements StoreBackend {
   /** Switches to the moved tree in one step. Closing takes effect at once, because no transaction is open. */
   #commitMove(moved: MovedTree, done: Done): void {
     const dataFile = this.#dataFile;
+    const keptBytes = Math.min(moved.bytes + this.#wantedHeldBytes, dataFileBytes(this.#path));
     this.#cleanups.start();
     closeEnv(this.#states, this.#cleanups.finish);
     try {
       commitMove(this.#path, moved);
-      // The new lock file needs space. Freeing the rest is slow, and is left to the thread pool.
-      fs.truncateSync(dataFile, Math.max(moved.bytes, dataFileBytes(this.#path) - SHRINK_BYTES_MIN));
       this.#states = openStates(this.#path);
     } catch (error) {
       // This is no damage, which the server would try to survive without its state.
@@ -447,7 +515,8 @@ class LmdbBackend implements StoreBackend {
     }
     this.#reader = this.#readerOf(this.#states.current);
     this.#cleanups.start();
-    fs.truncate(dataFile, moved.bytes, (error) => {
+    // Freeing blocks is slow, and is left to the thread pool.
+    fs.truncate(dataFile, keptBytes, (error) => {
       done(error && diskError(error, 'cannot shrink the state'));
       this.#cleanups.finish();
     });

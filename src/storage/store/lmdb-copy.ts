@@ -3,8 +3,9 @@ import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { sortedRecords } from './batch-format.ts';
 import { EnvWriter } from './env-writer.ts';
+import { allocate } from './lmdb-held-space.ts';
 import type { Env } from './lmdb-env.ts';
-import { DATA_FILE, LOCK_FILE } from './lmdb-file.ts';
+import { DATA_FILE, dataFileBytes, LOCK_FILE } from './lmdb-file.ts';
 import type { StateKey } from './store.ts';
 
 /** The bytes copied per step. A checkpoint waits for at most one step. */
@@ -63,6 +64,10 @@ export class EnvCopy {
     return this.#writer.close();
   }
 }
+
+/** Extends a closed copy by the space that its original holds for new pages. */
+export const holdInCopy = (directory: string, bytes: number): void =>
+  allocate({ path: `${copyOf(directory)}/${DATA_FILE}`, bytes: dataFileBytes(copyOf(directory)) + bytes });
 
 /**
  * Puts a closed copy in the place of the original, whose readers continue to see the old file. The lock file is replaced too,

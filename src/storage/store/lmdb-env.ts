@@ -66,6 +66,12 @@ export function openEnv(directory: string, readOnly: boolean): Env {
   }
 }
 
+/** The size of the pages that the environment has ever used. Its file is longer if it holds space for more. */
+export function pagedBytes(env: Env): number {
+  const { pageSize, lastPageNumber } = env.getStats() as Record<'pageSize' | 'lastPageNumber', number>;
+  return pageSize * (lastPageNumber + 1);
+}
+
 type PageCounts = Record<'pageSize' | 'treeBranchPageCount' | 'treeLeafPageCount' | 'overflowPages', number>;
 
 /** The size of the pages that hold the environment's latest state. The rest of its file is free for reuse. */

@@ -4,6 +4,7 @@ import { KvraftError } from '../../common/errors.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { FreePages } from './lmdb-free-list.ts';
 import { withPageFile, type PageFile } from './lmdb-page-file.ts';
+import { writeWhole } from './write-whole.ts';
 
 /*
  * LMDB trusts its files: if a mapped page cannot be read, a signal kills the process. These functions check
@@ -12,12 +13,13 @@ import { withPageFile, type PageFile } from './lmdb-page-file.ts';
 
 export const DATA_FILE = 'data.mdb';
 export const LOCK_FILE = 'lock.mdb';
+export const SPARE_LOCK_FILE = 'lock.spare';
 
 /** An upper bound on the size of a new, empty environment. */
 const FIRST_BYTES = 64 * 1024;
 
 /** The size of a lock file for 126 readers. */
-const LOCK_BYTES = 8_272;
+export const LOCK_BYTES = 8_272;
 
 /** An environment opens its lock file once and its data file twice. */
 const ENV_DESCRIPTORS = 3;
@@ -63,18 +65,28 @@ export function checkDiskSpace(directory: string): void {
  * Allocates the lock file's blocks by writing them, so that a full disk causes an error. LMDB would allocate
  * them on the first memory access, where a full disk kills the process.
  */
-export function reserveLockFile(directory: string): void {
-  const file = fs.openSync(
-    `${directory}/${LOCK_FILE}`,
-    fs.constants.O_RDWR | fs.constants.O_CREAT,
-    PRIVATE_FILE,
-  );
+export function reserveLockFile(directory: string, name = LOCK_FILE): void {
+  const file = fs.openSync(`${directory}/${name}`, fs.constants.O_RDWR | fs.constants.O_CREAT, PRIVATE_FILE);
   try {
     const { size } = fs.fstatSync(file);
-    if (size < LOCK_BYTES) fs.writeSync(file, Buffer.alloc(LOCK_BYTES - size), 0, LOCK_BYTES - size, size);
+    if (size < LOCK_BYTES) writeWhole(file, Buffer.alloc(LOCK_BYTES - size), size);
   } finally {
     fs.closeSync(file);
   }
+}
+
+/** Puts the spare lock file in the place of the current one, which becomes the spare if the disk has no space for another. */
+export function replaceLockFile(directory: string): void {
+  const [lock, spare] = [`${directory}/${LOCK_FILE}`, `${directory}/${SPARE_LOCK_FILE}`];
+  const old = `${directory}/lock.old`;
+  fs.renameSync(lock, old);
+  fs.renameSync(spare, lock);
+  try {
+    reserveLockFile(directory, SPARE_LOCK_FILE);
+  } catch {
+    return fs.renameSync(old, spare);
+  }
+  fs.rmSync(old);
 }
 
 /** Throws the system error if LMDB could not open its files. The library would free memory twice and crash the process. */

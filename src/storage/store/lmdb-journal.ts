@@ -6,6 +6,7 @@ import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { readRecords } from './batch-format.ts';
 import { Generation } from './generation.ts';
+import { truncateTo } from './lmdb-held-space.ts';
 import { writeWhole } from './write-whole.ts';
 
 /*
@@ -26,15 +27,20 @@ const HEADER_BYTES = 8;
 const STEP_BYTES_MIN = 128 * 1024;
 const STEP_BYTES_PER_MS = 4 * 1024;
 
-const pathOf = (directory: string): string => `${directory}/journal`;
+export const journalPath = (directory: string): string => `${directory}/journal`;
 
 /**
  * Writes the journal, syncing in steps so that other writers do not wait long for the disk. It
  * overwrites the previous journal, which must no longer be needed, because a new file costs more I/O. On
- * failure the file is removed, so that it does not hold the last free space.
+ * failure the file returns to its earlier size, so that it does not take the last free space.
  */
 export function writeJournal(directory: string, chunks: readonly Uint8Array[]): void {
-  const file = fs.openSync(pathOf(directory), fs.constants.O_WRONLY | fs.constants.O_CREAT, PRIVATE_FILE);
+  const file = fs.openSync(
+    journalPath(directory),
+    fs.constants.O_WRONLY | fs.constants.O_CREAT,
+    PRIVATE_FILE,
+  );
+  const { size } = fs.fstatSync(file);
   try {
     let at = 0;
     let syncAt = STEP_BYTES_MIN;
@@ -50,19 +56,22 @@ export function writeJournal(directory: string, chunks: readonly Uint8Array[]): 
     fs.fsyncSync(file);
     nodeVfs.syncDirectory(directory);
   } catch (error) {
-    fs.rmSync(pathOf(directory));
+    trimJournal(directory, size);
     throw error;
   } finally {
     fs.closeSync(file);
   }
 }
 
-/** The journal must no longer be needed. */
-export const removeJournal = (directory: string): void => fs.rmSync(pathOf(directory), { force: true });
+/** Frees the journal's space beyond `keptBytes`. The journal must no longer be needed. */
+export function trimJournal(directory: string, keptBytes: number): void {
+  if (keptBytes === 0) fs.rmSync(journalPath(directory), { force: true });
+  else truncateTo(journalPath(directory), keptBytes);
+}
 
 /** Returns the entries in the journal. Throws `STORE_DAMAGED`. */
 export function readJournal(directory: string): Generation {
-  const path = pathOf(directory);
+  const path = journalPath(directory);
   if (!fs.existsSync(path)) throw damaged(path, 'it is missing');
   const bytes = fs.readFileSync(path);
   const generation = new Generation();

@@ -1,4 +1,5 @@
 import type { RunIndex, RunJob } from './bulk/run-file.ts';
+import type { Allocation } from './lmdb-held-space.ts';
 import type { MovedTree } from './lmdb-move.ts';
 
 /** A message to the writer thread that is handled immediately and gets no reply. */
@@ -69,10 +70,19 @@ export type WriterRequest =
       readonly directory: string;
     }
   | {
-      /** Removes the journal unless a write needs it. It otherwise stays as large as the largest checkpoint. */
-      readonly type: 'remove-journal';
+      /** Extends a file, so that it holds space for later checkpoints (lmdb-held-space.ts). */
+      readonly type: 'allocate';
       readonly id: number;
       readonly directory: string;
+      readonly file: Allocation;
+    }
+  | {
+      /** Frees the held space beyond these amounts. The journal otherwise stays as large as the largest checkpoint. */
+      readonly type: 'trim';
+      readonly id: number;
+      readonly directory: string;
+      readonly journalBytes: number;
+      readonly pageBytes: number;
     }
   | {
       /** Closes the writer's handle on the environment, so that the main thread closes it last. */

@@ -10,7 +10,7 @@
  */
 import fs from 'node:fs';
 import { assert } from '../../base/assert.ts';
-import { DATA_FILE, LOCK_FILE } from './lmdb-file.ts';
+import { DATA_FILE, replaceLockFile, reserveLockFile, SPARE_LOCK_FILE } from './lmdb-file.ts';
 import { META, NODE, OVERFLOW, PAGE, type Meta } from './lmdb-layout.ts';
 import { withPageFile, type PageFile } from './lmdb-page-file.ts';
 import type { Overflow } from './lmdb-page.ts';
@@ -33,6 +33,8 @@ export interface MovedTree {
 /** Returns null if the file cannot shrink, because large values at its end find no consecutive free pages. Throws `STORE_DAMAGED`. */
 export function movePages(directory: string): MovedTree | null {
   const path = `${directory}/${DATA_FILE}`;
+  // After the commit, the environment could not be opened again without it.
+  reserveLockFile(directory, SPARE_LOCK_FILE);
   const output = fs.openSync(path, 'r+');
   try {
     const moved = withPageFile(path, (file) => new Move(file, output).run());
@@ -49,7 +51,7 @@ export function commitMove(directory: string, { transaction, root, bytes }: Move
   const { pageSize, transaction: latest } = withPageFile(path, (file) => file.meta());
   assert(latest === transaction, 'nothing is written while pages are moved');
   // The lock file remembers the last transaction for as long as any process has it open.
-  fs.rmSync(`${directory}/${LOCK_FILE}`);
+  replaceLockFile(directory);
   const file = fs.openSync(path, 'r+');
   try {
     const number = (transaction + 1) % META_PAGES;

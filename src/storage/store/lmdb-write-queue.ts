@@ -6,7 +6,8 @@ import { nodeClock } from '../../base/node-clock.ts';
 import type { RunJob } from './bulk/run-file.ts';
 import { buildEnv, writeRun } from './bulk/run-jobs.ts';
 import { EnvWriter } from './env-writer.ts';
-import { beginCopy, EnvCopy, removeCopy, replaceWithCopy } from './lmdb-copy.ts';
+import { allocate, type Allocation } from './lmdb-held-space.ts';
+import { beginCopy, EnvCopy, holdInCopy, removeCopy, replaceWithCopy } from './lmdb-copy.ts';
 import type { Env } from './lmdb-env.ts';
 import { failureOf } from './lmdb-failures.ts';
 import type {
@@ -108,8 +109,10 @@ export class LmdbWriteQueue {
         return this.#answer(request, this.#pack(request.directory, request.from));
       case 'move':
         return this.#answer(request, this.#move(request.directory));
-      case 'remove-journal':
-        return this.#answer(request, this.#removeJournal(request.directory));
+      case 'allocate':
+        return this.#answer(request, this.#allocate(request.file));
+      case 'trim':
+        return this.#answer(request, this.#trim(request.directory, request.journalBytes, request.pageBytes));
       case 'release':
         return this.#answer(request, this.#release(request.directory));
       case 'remove':
@@ -230,8 +233,12 @@ export class LmdbWriteQueue {
     return { moved: movePages(directory) };
   }
 
-  async #removeJournal(directory: string): Promise<void> {
-    this.#writerOf(directory).removeJournal();
+  async #allocate(file: Allocation): Promise<void> {
+    allocate(file);
+  }
+
+  async #trim(directory: string, journalBytes: number, pageBytes: number): Promise<void> {
+    this.#writerOf(directory).trim(journalBytes, pageBytes);
   }
 
   /** Does one step of a shrink, and queues the next one behind the requests that have arrived meanwhile. */
@@ -244,6 +251,7 @@ export class LmdbWriteQueue {
       if (!(await copy.step(original))) return this.#enqueue(() => this.#continueShrink(shrink));
       shrink.copy = null;
       await copy.close();
+      holdInCopy(directory, original.heldBytes);
       await this.#closeWriter(directory);
       this.#replace(directory);
     } catch (error) {

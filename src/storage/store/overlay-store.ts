@@ -83,6 +83,7 @@ const CHECKPOINT_SHARE_MIN = 0.6;
  */
 export class OverlayStore implements Store {
   readonly commitDurations = new Durations();
+  checkpointFailures = 0;
   beforeFreeze: (bytesMax: number) => boolean = () => true;
   onCheckpoint: () => void = () => undefined;
   onAccess: () => void = () => undefined;
@@ -200,6 +201,18 @@ export class OverlayStore implements Store {
 
   get freePageBytes(): number {
     return this.#backend.freePageBytes ?? 0;
+  }
+
+  get mappedBytes(): number {
+    return this.#backend.mappedBytes ?? this.entryBytesOnDisk;
+  }
+
+  get heldBytes(): number {
+    return this.#backend.heldBytes ?? 0;
+  }
+
+  holdSpace(): void {
+    if (!this.#failed && this.#closing === null) this.#backend.holdSpace?.();
   }
 
   get checkpointError(): Error | null {
@@ -497,6 +510,7 @@ export class OverlayStore implements Store {
 
   #freeze(): void {
     this.#endFreezing();
+    this.#backend.files?.noteFreeze();
     const checkpoint = this.#checkpointOf(this.#active);
     this.#active = new Generation(this.#active);
     this.#frozenPosition = this.#position;
@@ -523,6 +537,7 @@ export class OverlayStore implements Store {
       },
       onFull: (error) => {
         this.#checkpointError = error;
+        this.checkpointFailures++;
         if (this.#closing !== null) return this.#closeBackend();
         // The log and the files that this checkpoint replaces can make space for the rest of it.
         if (this.#backend.isInterrupted === true) this.#becameDurable();
@@ -560,6 +575,7 @@ export class OverlayStore implements Store {
     assert(this.#checkpoint === checkpoint, 'one checkpoint at a time');
     this.#checkpoint = null;
     this.#checkpointError = null;
+    this.checkpointFailures = 0;
     this.#cache.clearAbove(CACHED_PER_STORED * this.entryBytesOnDisk + CACHED_BYTES_MIN);
     this.#becameDurable();
     if (this.#closing !== null) return this.#continueClosing();
@@ -587,6 +603,7 @@ export class OverlayStore implements Store {
     this.#waiters.cancel();
     this.#endFreezing();
     this.#checkpointError = null;
+    this.checkpointFailures = 0;
     this.#snapshots.closeAll();
     try {
       install.commit();

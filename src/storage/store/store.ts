@@ -230,11 +230,19 @@ export interface Store extends StateStorage {
   readonly entryBytesOnDisk: number;
   /** The part of `bytesOnDisk` that free pages take. */
   readonly freePageBytes: number;
+  /** The size of the file that is mapped into memory, including the space that it holds. */
+  readonly mappedBytes: number;
+  /** The space that files hold beyond `bytesOnDisk`, in which the checkpoints of removals fit on a full disk. */
+  readonly heldBytes: number;
+  /** Adjusts `heldBytes` to the size of the state, in the background. Call this periodically. */
+  holdSpace(): void;
   /**
    * The error of the last checkpoint attempt (usually a full disk), or null if it succeeded. The checkpoint is retried,
    * or replaced by one that includes the later writes.
    */
   readonly checkpointError: Error | null;
+  /** The number of attempts that have failed since the last checkpoint. */
+  readonly checkpointFailures: number;
   /**
    * Called before a generation is frozen, to save about `bytesMax` of in-memory state to the storage. If it
    * returns false, it is called again in a later event-loop iteration. The generation is frozen as soon as it

@@ -1,9 +1,9 @@
-import { dirname } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.ts';
 import { damageOfRead, type Scrub } from '../../common/damage.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { InFlight } from '../../base/in-flight.ts';
+import { orNull } from '../../base/or-null.ts';
 import {
   FILES,
   FILE_CHUNK_BYTES,
@@ -14,9 +14,11 @@ import {
 } from '../../common/state-files.ts';
 import { nodeVfs, openBulkFile } from '../wal/node-vfs.ts';
 import type { FileReader, Vfs, VfsFile, VfsDirectory } from '../wal/vfs.ts';
-import type { BackendFiles, Done } from './backend.ts';
+import { isDiskFull, type BackendFiles, type Done } from './backend.ts';
+import { heldBytesOf, isFullAt, spareBytesOf, type Allocation } from './lmdb-held-space.ts';
 import { freeIn } from './lmdb-failures.ts';
 import type { DiskPrefetcher } from './prefetch/disk-prefetcher.ts';
+import { isSpare, needsSpares, SpareFiles } from './spare-files.ts';
 import type { RangeOptions, StateKey } from './store.ts';
 
 /** Sync after this many bytes. A larger sync would delay the log's syncs: 16 MiB takes 50 ms or more. */
@@ -25,7 +27,8 @@ const SYNC_BYTES = 1024 * 1024;
 const DIRECTORY = 'files';
 
 /** Returns the files of the state whose environment is in this directory. */
-export const filesIn = (directory: string): VfsFiles => new VfsFiles(nodeVfs, `${directory}/${DIRECTORY}`);
+export const filesIn = (directory: string): VfsFiles =>
+  new VfsFiles({ ...nodeVfs, open: openBulkFile }, `${directory}/${DIRECTORY}`, () => freeIn(directory));
 
 /** Like `filesIn`, but read-only. */
 export function readOnlyFiles(directory: string, refuse: () => never): StateFiles & { close(): void } {
@@ -80,14 +83,19 @@ export interface HeldFiles {
 export class VfsFiles implements BackendFiles {
   readonly #vfs: Vfs;
   readonly #path: string;
+  readonly #measure: () => number;
   #directory: VfsDirectory | null = null;
   readonly #files = new Map<string, WrittenFile>();
+  readonly #spares: SpareFiles;
+  isFull = false;
   /** Removed files that a snapshot may still be reading. */
   readonly #removed = new Map<string, WrittenFile | undefined>();
   /** The files of each hold. A hold keeps no later file, or a slow reader would let the disk fill up. */
   readonly #holds = new Set<ReadonlyMap<string, WrittenFile>>();
   /** The files that were created after the last durable write of the state. */
   readonly #created = new Set<string>();
+  /** The size of each file that the next write refers to, or null if it refers to everything. */
+  #frozen: ReadonlyMap<string, number> | null = null;
   /** True if the directory has new entries that are not durable yet. */
   #hasNewNames = false;
   /** The directory is missing, or its creation is not known to be durable. */
@@ -107,10 +115,40 @@ export class VfsFiles implements BackendFiles {
   #freedBytesMax = Infinity;
   reportDamage: (error: Error) => void = () => undefined;
   prefetcher: DiskPrefetcher | null = null;
+  /** Whether files that are removed on a full disk become spares. Otherwise the rest of the state may need their space. */
+  keepsSpares = false;
 
-  constructor(vfs: Vfs, path: string) {
+  /** `measure` returns the free space of the disk. */
+  constructor(vfs: Vfs, path: string, measure: () => number) {
     this.#vfs = vfs;
     this.#path = path;
+    this.#measure = measure;
+    this.#spares = new SpareFiles(vfs, path);
+    this.freeBytes();
+  }
+
+  get spareSizes(): number[] {
+    return this.#spares.sizes;
+  }
+
+  get spareBytes(): number {
+    return this.#spares.bytes;
+  }
+
+  /** Returns the next spare file that the caller should create and pass to `addSpare`. `heldBytes` is a result of `heldBytesOf`. */
+  missingSpare(heldBytes: number): Allocation | null {
+    return this.#files.size === 0 ? null : this.#spares.missing(this.#wantedSpareBytes(heldBytes));
+  }
+
+  /** Ignores a file that is not a spare. */
+  addSpare(path: string): void {
+    if (!this.#isClosed) this.#spares.add(path);
+  }
+
+  /** Frees the spare files that are not needed. Once the disk has space again, it also frees the unused end of those that are in use. */
+  trimSpares(heldBytes: number): void {
+    for (const path of this.#spares.takeSurplus(this.#wantedSpareBytes(heldBytes))) this.#detach(path, 0);
+    if (!this.isFull) for (const file of this.#files.values()) file.trim();
   }
 
   /** The total size of the open files. */
@@ -130,6 +168,16 @@ export class VfsFiles implements BackendFiles {
     return this.#created.has(name);
   }
 
+  drop(name: string): void {
+    const file = this.#files.get(name);
+    if (file !== undefined) file.isDropped = true;
+  }
+
+  noteFreeze(): void {
+    const files = [...this.#files].filter(([, { isDropped }]) => !isDropped);
+    this.#frozen = new Map(files.map(([name, { bytes }]) => [name, bytes]));
+  }
+
   /** Notes a durable write of the state, which can refer to any current file. */
   noteWrite(): void {
     this.#created.clear();
@@ -137,20 +185,23 @@ export class VfsFiles implements BackendFiles {
 
   names(): string[] {
     if (!this.#vfs.exists(this.#path)) return [];
-    return this.#vfs.list(this.#path).filter((name) => !this.#removed.has(name));
+    return this.#vfs.list(this.#path).filter((name) => !this.#removed.has(name) && !isSpare(name));
   }
 
   open(name: string, bytes: number, sums?: () => FileSums): StateFile | null {
     const path = `${this.#path}/${name}`;
     this.#files.get(name)?.close();
     this.#files.delete(name);
-    const file = bytes === 0 ? () => this.#create(path) : this.#openExisting(path, bytes);
-    if (file === null) return null;
-    const opened = new WrittenFile(this, this.#operations, path, file, bytes);
-    opened.sums = sums;
-    if (bytes === 0) this.#created.add(name);
-    this.#files.set(name, opened);
-    return opened;
+    const file = bytes === 0 ? () => this.#create(path) : this.#openExisting(name, bytes);
+    return file && this.#add(name, file, bytes, sums);
+  }
+
+  openSpare(name: string, sums?: () => FileSums): StateFile | null {
+    const path = `${this.#path}/${name}`;
+    if (!this.#spares.takeAs(path)) return null;
+    this.#hasNewNames = true;
+    const file = orNull(() => this.#vfs.open(path, false));
+    return file && this.#add(name, file, 0, sums);
   }
 
   remove(name: string): void {
@@ -160,31 +211,47 @@ export class VfsFiles implements BackendFiles {
   }
 
   freeBytes(): number {
-    return this.#freeAfterRemovals() - this.waitingBytes;
+    const isStuck = this.#files.values().some((file) => file.isStuck);
+    const bytes = this.#freeNow();
+    this.isFull = isStuck || isFullAt(bytes, this.isFull);
+    return this.#afterRemovals(bytes) - this.waitingBytes;
   }
 
-  #freeAfterRemovals(): number {
-    try {
-      // The directory itself does not exist until the first file is written.
-      const bytes = freeIn(dirname(this.#path));
-      return Math.max(bytes, Math.min(bytes + this.#freeingBytes, this.#freedBytesMax));
-    } catch {
-      // The space is unknown, so only a failed write can show that the disk is full.
-      return Infinity;
-    }
+  #wantedSpareBytes(heldBytes: number): number {
+    return spareBytesOf(
+      [...this.#files].flatMap(([name, { bytes }]) => (needsSpares(name) ? bytes : [])),
+      heldBytes,
+    );
+  }
+
+  #add(name: string, file: VfsFile | (() => VfsFile), bytes: number, sums?: () => FileSums): StateFile {
+    const opened = new WrittenFile(this, this.#operations, `${this.#path}/${name}`, file, bytes);
+    opened.sums = sums;
+    if (bytes === 0) this.#created.add(name);
+    this.#files.set(name, opened);
+    return opened;
+  }
+
+  #afterRemovals(freeBytes: number): number {
+    return Math.max(freeBytes, Math.min(freeBytes + this.#freeingBytes, this.#freedBytesMax));
+  }
+
+  /** If the space is unknown, only a failed write can show that the disk is full. */
+  #freeNow(): number {
+    return orNull(this.#measure) ?? Infinity;
   }
 
   /**
-   * Calls back when everything appended so far is durable, or cannot be written now; the next call then retries. Does not call back
-   * after `close`.
+   * Calls back when everything appended before the last `noteFreeze`, or without one so far, is durable, or cannot be written now; the
+   * next call then retries. Does not call back after `close`.
    */
   settle(done: Done): void {
-    const files = [...this.#files.values()];
+    const files = [...this.#files].filter(([name]) => this.#frozen?.has(name) !== false);
     let left = files.length;
     let failure: Error | null = null;
     if (left === 0) return this.#syncNames(done);
-    for (const file of files) {
-      file.settle((error) => {
+    for (const [name, file] of files) {
+      file.settle(this.#frozen?.get(name) ?? Infinity, (error) => {
         failure ??= error;
         if (--left > 0 || this.#isClosed) return;
         if (failure === null) this.#syncNames(done);
@@ -252,13 +319,15 @@ export class VfsFiles implements BackendFiles {
     if (this.#lacksDirectory) this.#vfs.makeDirectory(this.#path);
     this.#lacksDirectory = false;
     this.#hasNewNames = true;
-    return truncated(openBulkFile(path, true), 0);
+    return truncated(this.#vfs.open(path, true), 0);
   }
 
-  #openExisting(path: string, bytes: number): VfsFile | null {
+  #openExisting(name: string, bytes: number): VfsFile | null {
+    const path = `${this.#path}/${name}`;
     if (!this.#vfs.exists(path)) return null;
-    const file = openBulkFile(path, false);
-    if (file.size() >= bytes) return truncated(file, bytes);
+    const file = this.#vfs.open(path, false);
+    // A full disk would not give the rest of a former spare back.
+    if (file.size() >= bytes) return this.isFull && needsSpares(name) ? file : truncated(file, bytes);
     file.close();
     return null;
   }
@@ -285,24 +354,34 @@ export class VfsFiles implements BackendFiles {
       if ([...this.#holds].some((held) => held.has(name))) continue;
       this.#removed.delete(name);
       file?.close();
-      let remainingBytes = 0;
-      const setRemaining = (bytes: number): void => {
-        this.#freeingBytes += bytes - remainingBytes;
-        remainingBytes = bytes;
-      };
-      this.#freedBytesMax = this.#freeAfterRemovals() + (file?.bytes ?? 0);
-      try {
-        const free = this.#vfs.detach(`${this.#path}/${name}`, setRemaining);
-        this.#operations.start();
-        setRemaining(file?.bytes ?? 0);
-        free(() => {
-          setRemaining(0);
-          this.#operations.finish();
-        });
-      } catch {
-        // Ignore the error: the file is either gone, or `names` lists it again and its owner removes it at the next
-        // start.
-      }
+      const path = `${this.#path}/${name}`;
+      // A write in progress would damage the next user of the file.
+      const isWanted =
+        this.isFull &&
+        this.keepsSpares &&
+        file?.isWriting !== true &&
+        this.#spares.bytes < this.#wantedSpareBytes(heldBytesOf(this.bytes, true));
+      if (!isWanted || !this.#spares.keep(path)) this.#detach(path, file?.bytes ?? 0);
+    }
+  }
+
+  #detach(path: string, fileBytes: number): void {
+    let remainingBytes = 0;
+    const setRemaining = (bytes: number): void => {
+      this.#freeingBytes += bytes - remainingBytes;
+      remainingBytes = bytes;
+    };
+    this.#freedBytesMax = this.#afterRemovals(this.#freeNow()) + fileBytes;
+    try {
+      const free = this.#vfs.detach(path, setRemaining);
+      this.#operations.start();
+      setRemaining(fileBytes);
+      free(() => {
+        setRemaining(0);
+        this.#operations.finish();
+      });
+    } catch {
+      // Ignore the error: the file is either gone, or the next start finds it again.
     }
   }
 }
@@ -348,8 +427,11 @@ interface Write {
   readonly written: () => void;
 }
 
+/** What all files of a state have in common. */
+type Shared = Pick<VfsFiles, 'waitingBytes' | 'waitingBytesMax' | 'prefetcher' | 'isFull'>;
+
 class WrittenFile implements StateFile {
-  readonly #all: Pick<VfsFiles, 'waitingBytes' | 'waitingBytesMax' | 'prefetcher'>;
+  readonly #all: Shared;
   readonly #operations: InFlight;
   readonly #path: string;
   /**
@@ -358,6 +440,10 @@ class WrittenFile implements StateFile {
    */
   #file: VfsFile | (() => VfsFile);
   bytes: number;
+  allocatedBytes: number;
+  isStuck = false;
+  /** See `StateFiles.drop`. */
+  isDropped = false;
   /** See `StateFiles.open`. */
   sums: (() => FileSums) | undefined;
   /** Pending writes in order. The first one is in progress. The bytes between them have been written. */
@@ -368,9 +454,11 @@ class WrittenFile implements StateFile {
   /** A sync error is permanent, because the kernel may drop the unwritten pages and report success on the next sync. */
   #syncError: Error | null = null;
   #settling: Done[] = [];
+  /** The size up to which the callers in `#settling` need the file. */
+  #neededBytes = Infinity;
 
   constructor(
-    all: Pick<VfsFiles, 'waitingBytes' | 'waitingBytesMax' | 'prefetcher'>,
+    all: Shared,
     operations: InFlight,
     path: string,
     file: VfsFile | (() => VfsFile),
@@ -381,7 +469,20 @@ class WrittenFile implements StateFile {
     this.#path = path;
     this.#file = file;
     this.bytes = bytes;
+    this.allocatedBytes = typeof file === 'function' ? 0 : file.size();
     this.#write();
+  }
+
+  get isWriting(): boolean {
+    return this.#isWriting;
+  }
+
+  /** Frees the allocated space after the end. If that fails, the next start does it. */
+  trim(): void {
+    const file = this.#file;
+    if (this.allocatedBytes <= this.bytes || typeof file === 'function' || this.#isClosed) return;
+    this.allocatedBytes = 0;
+    orNull(() => file.truncateSync(this.bytes));
   }
 
   get isCreated(): boolean {
@@ -434,11 +535,12 @@ class WrittenFile implements StateFile {
     return target;
   }
 
-  settle(done: Done): void {
+  settle(bytes: number, done: Done): void {
     if (this.#syncError !== null) return done(this.#syncError);
     const isDurable =
       typeof this.#file !== 'function' && this.#writes.length === 0 && this.#unsyncedBytes === 0;
     if (isDurable || this.#isClosed) return done(null);
+    this.#neededBytes = this.#settling.length > 0 ? Math.max(this.#neededBytes, bytes) : bytes;
     this.#settling.push(done);
     this.#write();
   }
@@ -480,10 +582,15 @@ class WrittenFile implements StateFile {
     }
     const file = this.#file;
     const [next] = this.#writes;
-    const isDue = this.#unsyncedBytes >= SYNC_BYTES || (next === undefined && this.#settling.length > 0);
+    const hasNeeded = this.#settling.length > 0 && (next === undefined || next.offset >= this.#neededBytes);
+    const isDue = this.#unsyncedBytes >= SYNC_BYTES || hasNeeded;
     const syncedBytes = this.#unsyncedBytes;
     if (isDue && syncedBytes > 0) return file.sync(this.#begin((error) => this.#synced(syncedBytes, error)));
-    if (next === undefined) return this.#settled(null);
+    if (hasNeeded) {
+      this.#settled(null);
+      return this.#write();
+    }
+    if (next === undefined) return;
     const done = this.#begin((error) => this.#written(next, error));
     if (next.bytes.length === 0) file.sync(done);
     else file.write([next.bytes], next.offset, done);
@@ -501,8 +608,11 @@ class WrittenFile implements StateFile {
     };
   }
 
-  #written({ bytes, written }: Write, error: Error | null): void {
-    if (error !== null) return this.#settled(error);
+  #written({ bytes, offset, written }: Write, error: Error | null): void {
+    this.isStuck = isDiskFull(error);
+    this.#all.isFull ||= this.isStuck;
+    if (error !== null)
+      return this.#settling.length > 0 && offset >= this.#neededBytes ? this.#write() : this.#settled(error);
     this.#writes.shift();
     this.#all.waitingBytes -= bytes.length;
     this.#unsyncedBytes += bytes.length;

@@ -20,6 +20,7 @@ function levelAt(usage: Partial<DiskUsage>, before: SpaceLevel = 'ample'): Space
     segmentBytes: 64,
     stateBytes: 9_000,
     freePageBytes: 0,
+    heldBytes: 0,
     dirtyBytes: 0,
     reserveBytesMin: 8,
     ...usage,
@@ -43,6 +44,7 @@ test('deleting helps only if the state is large enough', () => {
     logBytes: 128 * MIB,
     segmentBytes: 64 * MIB,
     freePageBytes: 0,
+    heldBytes: 0,
     dirtyBytes: 0,
     reserveBytesMin: 8 * MIB,
   };
@@ -60,7 +62,7 @@ test('a nearly full disk recovers with a margin, to which free pages contribute 
 
 test('free pages never replace the smallest reserve', () => {
   for (const stateBytes of [40, 130, 240]) {
-    const disk = { logBytes: 2, segmentBytes: 1, stateBytes, freePageBytes: stateBytes };
+    const disk = { logBytes: 2, segmentBytes: 1, stateBytes, freePageBytes: stateBytes, heldBytes: 0 };
     assert.equal(levelAt({ ...disk, freeBytes: 7.9 }), 'nearly-full');
     assert.equal(levelAt({ ...disk, freeBytes: 8 }), 'short');
     assert.equal(levelAt({ ...disk, freeBytes: 9.9 }, 'nearly-full'), 'nearly-full');

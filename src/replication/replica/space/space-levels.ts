@@ -18,6 +18,8 @@ const LOG_SEGMENTS_MIN = 2;
 /** Only small values can use free database pages, so these count in part, and this share of the reserve must be free anyway. */
 const FREE_PAGES_WEIGHT = 1 / 2;
 export const RESERVE_FREE_SHARE = 1 / 4;
+/** Values use the space that the store holds only on a full disk, so it replaces at most this share of the reserve. */
+const HELD_SHARE_MAX = 1 / 4;
 /** While space is short, the log takes this share of the reserve for a reader that is not catching up. */
 export const READER_RESERVE_SHARE = 1 / 8;
 /** One entry can change at most this share of the free space. The changes that already wait for a checkpoint can take half of it. */
@@ -41,6 +43,8 @@ export interface DiskUsage {
   readonly stateBytes: number;
   /** The part of `stateBytes` that free database pages take. */
   readonly freePageBytes: number;
+  /** See `Store.heldBytes`. */
+  readonly heldBytes: number;
   readonly dirtyBytes: number;
   readonly reserveBytesMin: number;
 }
@@ -63,18 +67,22 @@ const reserveOf = (usableBytes: number): number =>
 
 /** Decides how full a disk is. `before` is its previous level. Writes can use `lentBytes` of the reserve. */
 export function assess(usage: DiskUsage, before: SpaceLevel, lentBytes = 0): Assessment {
-  const { freeBytes, logBytes, segmentBytes, stateBytes, freePageBytes, dirtyBytes } = usage;
-  const reserveBytes = Math.max(usage.reserveBytesMin, reserveOf(freeBytes + logBytes + stateBytes));
+  const { freeBytes, logBytes, segmentBytes, stateBytes, freePageBytes, heldBytes, dirtyBytes } = usage;
+  const reserveBytes = Math.max(
+    usage.reserveBytesMin,
+    reserveOf(freeBytes + logBytes + stateBytes + heldBytes),
+  );
   const pendingBytes =
     WRITTEN_PER_DIRTY * dirtyBytes + Math.max(0, LOG_SEGMENTS_MIN * segmentBytes - logBytes);
   const available = freeBytes - pendingBytes;
+  const countedBytes = Math.min(heldBytes, HELD_SHARE_MAX * reserveBytes);
   const margin = before === 'nearly-full' ? RECOVERED_FROM : 1;
   // The smallest reserve is for large entries, and the log cannot use free pages.
   const freeBytesMin = Math.max(RESERVE_FREE_SHARE * reserveBytes, usage.reserveBytesMin);
   const isNearlyFull =
     available + lentBytes <
-    Math.max(margin * reserveBytes - FREE_PAGES_WEIGHT * freePageBytes, margin * freeBytesMin);
-  const aboveShort = available - SHORT_BELOW * reserveBytes;
+    Math.max(margin * reserveBytes - countedBytes - FREE_PAGES_WEIGHT * freePageBytes, margin * freeBytesMin);
+  const aboveShort = available + countedBytes - SHORT_BELOW * reserveBytes;
   const level = isNearlyFull ? 'nearly-full' : aboveShort < 0 ? 'short' : 'ample';
   // The log grows by a whole segment at a time.
   return { level, reserveBytes, pendingBytes, slackBytes: aboveShort - segmentBytes };
@@ -94,8 +102,8 @@ export interface Shortage {
 
 /** Deleting helps if the disk would have a better level without the state. */
 export function remedyFor(usage: DiskUsage, level: SpaceLevel): SpaceRemedy {
-  const freeBytes = usage.freeBytes + usage.stateBytes;
-  const emptied = { ...usage, freeBytes, stateBytes: 0, freePageBytes: 0, dirtyBytes: 0 };
+  const freeBytes = usage.freeBytes + usage.stateBytes + usage.heldBytes;
+  const emptied = { ...usage, freeBytes, stateBytes: 0, freePageBytes: 0, heldBytes: 0, dirtyBytes: 0 };
   return assess(emptied, level).level === level ? 'add-space' : 'delete';
 }
 

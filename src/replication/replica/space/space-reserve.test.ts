@@ -38,11 +38,13 @@ test('a disk that keeps becoming short is logged once, with the space that is al
     files: { freeBytes: () => 520 * MIB },
     bytesOnDisk: 9_000 * MIB,
     freePageBytes: 0,
+    heldBytes: 0,
     dirtyBytes: 0,
     position: { index: 0 },
     durablePosition: { index: 0 },
     whenDurable: () => undefined,
     snapshotCount: 1,
+    holdSpace: () => undefined,
     checkpoint: () => undefined,
   };
   const wal = {
@@ -81,9 +83,10 @@ function shortServer(entryBytes = 0) {
   const disk = { freeBytes: 200 * MIB };
   const store = {
     ...{
-      files: { freeBytes: () => disk.freeBytes },
+      files: { freeBytes: () => disk.freeBytes, isFull: false },
       bytesOnDisk: 9_000 * MIB,
       freePageBytes: 0,
+      heldBytes: 0,
       dirtyBytes: 0,
     },
     ...{
@@ -91,9 +94,11 @@ function shortServer(entryBytes = 0) {
       durablePosition: { index: 1 },
       snapshotCount: 0,
       checkpointError: null as Error | null,
+      checkpointFailures: 0,
     },
     whenDurable: (done: () => void) => done(),
     checkpoint: () => calls.push('checkpoint'),
+    holdSpace: () => undefined,
     shrink: () => undefined,
   };
   const user = {
@@ -150,6 +155,20 @@ test('a nearly full server waits for checkpoints and garbage collection, unless 
   store.snapshotCount = 1;
   assert.deepEqual(tickAt(128), [true], 'the files of a backup or a snapshot are not rewritten');
   store.checkpointError = new Error('the disk is full');
+  assert.equal(reserve.mustWait, false);
+});
+
+test('a disk that is kept full holds no proposals, and paces entries until its held space has proven too small', () => {
+  const { reserve, store, user, tickAt } = shortServer();
+  store.files.isFull = true;
+  store.heldBytes = 12 * MIB;
+  tickAt(0);
+  assert.deepEqual([reserve.level, reserve.holdsProposals], ['nearly-full', false]);
+  user.unsavedBytes = 2 * MIB;
+  store.checkpointError = new Error('the disk is full');
+  store.checkpointFailures = 1;
+  assert.equal(reserve.mustWait, true);
+  store.checkpointFailures = 3;
   assert.equal(reserve.mustWait, false);
 });
 

@@ -36,6 +36,9 @@ const SEGMENT_FREE_SHARE = 1 / 8;
 /** The log of a cache follows the size of the state, so its segments take at most this share of that, or these bytes. */
 const SEGMENT_CACHE_SHARE = 1 / 32;
 const SEGMENT_CACHE_BYTES = 4 * MIB;
+/** The log that a full disk keeps, and the share of it that limits segments. They can stay at twice their limit, so two of them fill it. */
+const KEPT_LOG_BYTES_MAX = 8 * MIB;
+const KEPT_SEGMENT_SHARE = 1 / 4;
 /** If the next entry could leave less than this share of the reserve free, garbage is collected before any more entries are applied. */
 const URGENT_SHARE = 1 / 2;
 /** A checkpoint starts early once its changes exceed these shares of the reserve and of the slack. */
@@ -49,6 +52,10 @@ const SPARE_BYTES_UNLIMITED = 1024 * MIB;
 const BACKLOG_RESERVE_SHARE = 1 / 8;
 /** Writes keep waiting for a server that gains at least this share of its reserve at a time. */
 const GAIN_RESERVE_SHARE = 1 / 64;
+/** The checkpoint that finds the disk full can fail, but its replacement uses the held space. Entries wait for these retries, or they would outgrow it. */
+const HELD_ATTEMPTS = 2;
+/** With less free space than this, another program is taking all that is freed, and removals must not wait for a gain. */
+const FREEING_BYTES_MIN = 64 * 1024;
 /** With less space in the log, a removal would wait there instead of being refused. */
 const REMOVAL_LOG_BYTES_MIN = 4 * 1024;
 /** A disk that is still full after this long has nothing more to free. */
@@ -210,13 +217,14 @@ export class SpaceReserve {
 
   /**
    * True if applying entries must wait for a checkpoint, so that it fits. Even removals need space until then, and could use up the
-   * reserve faster than they free any. On a full disk they do not wait, because the checkpoint may fit only with them.
+   * reserve faster than they free any. If checkpoints keep failing they do not wait, because the next may fit only with them.
    */
   get mustWait(): boolean {
     if (this.#spareBytes === Infinity) return false;
-    const { store, space, machine } = this.#parts;
-    if (store.checkpointError !== null || space.isFull) return false;
-    if (this.#dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * this.reserveBytes, this.#spareBytes)) return true;
+    const { store, machine } = this.#parts;
+    const mayFitHeld = store.checkpointFailures <= HELD_ATTEMPTS && store.files.isFull === true;
+    if (store.checkpointError !== null && !(mayFitHeld && store.heldBytes > 0)) return false;
+    if (this.#dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * this.#workingBytes, this.#spareBytes)) return true;
     if (this.#replayBytes > this.backlogBytesMax) return true;
     return this.#isUrgent && machine.space?.isDefragmenting === true;
   }
@@ -276,14 +284,21 @@ export class SpaceReserve {
 
   /** Whether garbage must be collected before the next entry, which might otherwise leave too little space to do so. */
   get #isUrgent(): boolean {
+    if (this.#parts.machine.space?.hasSpares === true) return false;
     const entryBytes = this.#waitingChangeBytes;
     return this.#freeBytes - entryBytes < Math.max(URGENT_SHARE * this.reserveBytes, entryBytes);
+  }
+
+  /** The reserve that checkpoints are sized for. On a full disk they have only the space that the store holds. */
+  get #workingBytes(): number {
+    const isFull = this.#parts.store.files.isFull === true;
+    return isFull ? this.#reserveBytesMin : this.reserveBytes;
   }
 
   get #backlogBytesMin(): number {
     const leftBytes = Math.min(this.#freeBytes, this.reserveBytes);
     // Even a full disk must let removals through.
-    return BACKLOG_RESERVE_SHARE * Math.max(leftBytes, RESERVE_FREE_SHARE * this.reserveBytes);
+    return BACKLOG_RESERVE_SHARE * Math.max(leftBytes, RESERVE_FREE_SHARE * this.#workingBytes);
   }
 
   get #dirtyBytes(): number {
@@ -312,10 +327,11 @@ export class SpaceReserve {
     this.#measureAtMs = nowMs + INTERVAL_MS;
     // If the space has only just become unknown, the limits from the last measurement must be lifted.
     if (freeBytes === Infinity && this.usableBytes === Infinity) return wal.limitSegments(Infinity);
-    const { bytesOnDisk: stateBytes, freePageBytes } = store;
+    store.holdSpace();
+    const { bytesOnDisk: stateBytes, freePageBytes, heldBytes } = store;
     const dirtyBytes = this.#dirtyBytes;
     const logBytes = wal.bytesOnDisk;
-    this.usableBytes = Math.max(0, freeBytes + logBytes + stateBytes);
+    this.usableBytes = Math.max(0, freeBytes + logBytes + stateBytes + heldBytes);
     const affordable = Math.min(
       SEGMENT_SHARE * this.usableBytes,
       SEGMENT_FREE_SHARE * (freeBytes + logBytes),
@@ -323,8 +339,10 @@ export class SpaceReserve {
         ? Math.max(SEGMENT_CACHE_SHARE * stateBytes, SEGMENT_CACHE_BYTES)
         : Infinity,
     );
-    // On a full disk, the unused part of the log makes space for a checkpoint.
-    wal.limitSegments(space.isFull ? 0 : affordable);
+    // On a full disk, the log would not get back what it frees. It gives way only to checkpoints that have no space of their own.
+    const keepsLog = (space.isFull || store.files.isFull === true) && heldBytes > 0;
+    const keptBytes = keepsLog ? KEPT_SEGMENT_SHARE * Math.min(logBytes, KEPT_LOG_BYTES_MAX) : 0;
+    wal.limitSegments(Math.max(space.isFull ? 0 : affordable, keptBytes));
     const segmentBytes = wal.newSegmentBytes;
     const reserveBytesMin = this.#reserveBytesMin;
     const usage = {
@@ -333,6 +351,7 @@ export class SpaceReserve {
       segmentBytes,
       stateBytes,
       freePageBytes,
+      heldBytes,
       dirtyBytes,
       reserveBytesMin,
     };
@@ -349,9 +368,10 @@ export class SpaceReserve {
     if (level === 'ample') this.#remedy = null;
     else this.#remedy = !space.isFull || this.#hasLogSpace ? remedyFor(usage, level) : 'add-space';
     // Large checkpoints need much temporary space.
-    const isDue = dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * reserveBytes, DIRTY_SLACK_SHARE * slackBytes);
+    const isDue =
+      dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * this.#workingBytes, DIRTY_SLACK_SHARE * slackBytes);
     if (isDue || this.#replayBytes > Math.max(this.#backlogBytesMin, spareBytes / 2)) store.checkpoint();
-    this.#limitChanges(changeLimitOf(usage, reserveBytes, this.#changeBytesMax), nowMs);
+    this.#limitChanges(changeLimitOf(usage, this.#workingBytes, this.#changeBytesMax), nowMs);
     const next = level === 'nearly-full' ? this.#levelBelowReserve(nowMs) : level;
     if (next !== this.#level) this.#changeLevel(next, nowMs, pendingBytes);
   }
@@ -368,6 +388,7 @@ export class SpaceReserve {
   #levelBelowReserve(nowMs: number): ServerLevel {
     const { store, clock, space } = this.#parts;
     if (this.#level === 'nearly-full' || space.refusal !== '') return 'nearly-full';
+    if (store.files.isFull === true && this.#freeBytes < FREEING_BYTES_MIN) return 'nearly-full';
     this.#freeingSinceMs = Math.min(this.#freeingSinceMs, nowMs);
     if (this.#hooks.followers.awaitOrAbandon(nowMs - this.#freeingSinceMs, this.reserveBytes)) {
       this.#freeing = null;

@@ -74,7 +74,7 @@ export const OLD_COPIES_TAKE_SPACE = 'the files from before its rebuild take the
 
 export const ADD_SPACE = 'add disk space, or delete files outside the data directory';
 
-/** A server's own journal, and the files that it is freeing or receiving, count as other files. They take less than this. */
+/** The files that a server is freeing or receiving count as other files. They take less than this. */
 const OTHER_SHARE_MIN = 1 / 4;
 const OTHER_BYTES_MIN = 4 * 1024 * 1024;
 
