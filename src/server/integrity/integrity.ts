@@ -320,7 +320,7 @@ export class Integrity {
     const found = await findObstacle(this.#setup, identity, {
       fatalIndex: index,
       ...(error === null && {
-        discards: { logBytes: replica.status().logBytes, stateBytes: store.bytesOnDisk },
+        discards: { logBytes: replica.status().logBytes, stateBytes: store.bytesOnDisk + store.heldBytes },
       }),
     });
     if (found === LOG_HAS_ENTRY)
