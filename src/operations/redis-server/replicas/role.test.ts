@@ -69,5 +69,10 @@ test('a restart keeps the role from a command, unless the directive has changed 
       [settings.primary?.host, record.told, record.replicaof],
       [host, isKept ? recorded.told : undefined, directive === '' ? undefined : `${directive}:1`],
     );
+    if (isKept) continue;
+    // FAILOVER promotes it, and then it restarts within the process.
+    settings.primary = null;
+    assert.ok(new ServerRole({ source: { member }, translation } as unknown as RoleParts).isPrimary);
+    assert.equal(record.told, undefined);
   }
 });

@@ -59,8 +59,9 @@ export class ServerRole implements Role {
     this.#member = parts.source.member;
     this.settings = parts.translation.replication;
     if (this.isUndecided) return;
-    // This clears a command's role that `applyToldRole` has not applied.
-    const fields = roleFields(this.settings);
+    // This clears a command's role that `applyToldRole` has not applied. A role that lasts only as long as the process stays unrecorded.
+    const isLasting = this.#member.record.told !== undefined;
+    const fields = { ...roleFields(this.settings), ...(!isLasting && { told: undefined }) };
     this.#member.remember(fields);
     if (fields.told !== undefined) reportToldRole(fields, this.settings, this.#member.parts.logger);
   }
