@@ -128,7 +128,8 @@ export class InterruptedMerge extends KvraftError {
 
   constructor(cause: KvraftError, restored: number, total: number) {
     const keys = counted(total, 'key');
-    const count = restored === 0 ? `${keys} remained` : `at least ${restored} of ${keys} were restored`;
+    const count =
+      restored === 0 ? `up to ${keys} still missing` : `at least ${restored} of ${keys} were restored`;
     const facts = `${cause.message}; ${count}`;
     super(cause.code, `${facts}: run the same command again to restore the rest`, {
       outcome: 'unknown',

@@ -530,6 +530,10 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   ],
   'upgrade-blocked': [
     [
+      cluster(leaderless, 'outdated', 'outdated'),
+      /^critical \[1,2\] .* cannot join .* => restart server 1, server 2 with kvraft 0\.7/,
+    ],
+    [
       cluster({ ...early, ...leaderless }, 'outdated', 'outdated'),
       /^critical \[0,1,2\] server 1, server 2 run .* may be serving.* by server 0 => .* 0\.6\.0 .* beginning with server 0/,
     ],

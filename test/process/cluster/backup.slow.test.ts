@@ -183,7 +183,10 @@ test('an interrupted prefix restore reports its progress, and rerunning it resto
   await until('some keys are restored', async () => ((await cluster.status(0))?.keys ?? 0) > 0);
   restore.process.kill('SIGINT');
   await restore.ended();
-  assert.match(restore.stderr, /\d+ of 30001 keys were restored.*: run the same command again/);
+  assert.match(
+    restore.stderr,
+    /([1-9]\d* of 30001 keys were restored|up to 30001 keys still missing).*: run the same command again/,
+  );
   assert.notEqual(restore.process.exitCode, 0);
   const again = await run(cluster, 'restore', backup, '--prefix', '');
   assert.equal(again.code, 0, again.stderr);

@@ -17,7 +17,7 @@ export const fields: Fields<ExposureFields> = {
 
 const STEPS: Readonly<Record<OpenPort['kind'], (command: Facts['command']) => string>> = {
   clients: (command) =>
-    `run ${command('user add <name> --role admin')}, and then KVRAFT_USER=<name> ${command('auth on')}; or set KVRAFT_PASSWORD for the image's single server, or turn protectedMode back on`,
+    `run ${command('user add <name> --role admin')}, and then ${command('auth on')} with KVRAFT_USER set to that name; or set KVRAFT_PASSWORD for the image's single server, or turn protectedMode back on`,
   'redis.conf': () => 'set requirepass or bind 127.0.0.1 in its Redis configuration, and restart it',
   peers: () => 'require a cluster secret on all servers: see docs/security.md#cluster-secret',
 };

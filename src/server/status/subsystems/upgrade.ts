@@ -69,11 +69,14 @@ function outdatedMembers(facts: Facts<Status>): Finding | null {
   const [names, runs] = [namesOf(outdated), outdated.length === 1 ? 'runs' : 'run'];
   const servers = outdated.flatMap((each) => each.servers);
   const summary = `${names} ${runs} a version of kvraft before ${OLDEST_VERSION}`;
-  if (leader !== undefined && leader.release >= OLDEST_RELEASE)
+  const upgraded = facts.running.find(
+    ({ release, clusterId }) => release >= OLDEST_RELEASE && clusterId !== '',
+  );
+  if (upgraded !== undefined)
     return {
-      severity: 'warning',
+      severity: leader === undefined ? 'critical' : 'warning',
       servers,
-      summary: `${summary}, which cannot join the cluster at version ${leader.release}`,
+      summary: `${summary}, which cannot join the cluster at version ${upgraded.release}`,
       nextStep: `restart ${names} with kvraft ${NEWEST_VERSION}`,
     };
   const excluded = newServers(facts);

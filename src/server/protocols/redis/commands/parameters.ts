@@ -120,7 +120,7 @@ const fixed = (actual: string | number): Parameter => ({
   set: (value) =>
     value.toLowerCase() === String(actual).toLowerCase()
       ? undefined
-      : `kvraft cannot change it from '${actual}' while the server runs`,
+      : `it stays '${actual}'; if kvraft supports another value, set that in the configuration, and restart`,
 });
 
 const maxmemory = (name: string): Parameter => ({
