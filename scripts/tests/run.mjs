@@ -1,11 +1,12 @@
 // Runs jobs (scripts/tests/tiers.mjs), and prints their results.
-import { mkdtempDisposableSync } from 'node:fs';
-import { availableParallelism, tmpdir } from 'node:os';
+import { mkdirSync, mkdtempDisposableSync, readdirSync, rmSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { longestFirst } from './durations.mjs';
 import { runJob } from './job.mjs';
 import { isAlone, runQueue, secondsOfQueue } from './queue.mjs';
 
+const RUNS = join(import.meta.dirname, '..', '..', '.build', 'runs');
 const CORES = availableParallelism();
 const SLOWEST_SHOWN = 10;
 
@@ -16,6 +17,22 @@ function describe({ name, env = {} }) {
 }
 
 const timed = ({ seconds, name }) => `${seconds.toFixed(1).padStart(8)} s  ${name}`;
+
+/** What the jobs of one run share, such as images. An interrupted run leaves it behind, so a later one removes it. */
+function newRunDirectory() {
+  mkdirSync(RUNS, { recursive: true });
+  for (const name of readdirSync(RUNS))
+    if (!isRunning(Number.parseInt(name))) rmSync(join(RUNS, name), { recursive: true, force: true });
+  return mkdtempDisposableSync(join(RUNS, `${process.pid}-`));
+}
+
+function isRunning(pid) {
+  try {
+    return process.kill(pid, 0);
+  } catch (error) {
+    return error.code === 'EPERM';
+  }
+}
 
 /** The expected duration of these jobs, in words. */
 export function estimateOf(jobs) {
@@ -37,7 +54,7 @@ export async function runJobs(jobs, { allowsSkips, isVerbose, journal, deadlineM
   const unfinished = () => jobs.filter((job) => !results.has(job));
   console.log(`\n${unfinished().length} of ${jobs.length} jobs to run: ${estimateOf(unfinished())}`);
   const isLive = isVerbose && (jobs.length === 1 || jobs.every(isAlone));
-  using runDirectory = mkdtempDisposableSync(join(tmpdir(), 'kvraft-run-'));
+  using runDirectory = newRunDirectory();
 
   const run = async (job) => {
     const { timeoutMinutes = 15 } = job.pass;

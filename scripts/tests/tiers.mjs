@@ -167,8 +167,8 @@ function kindOf(file) {
 }
 
 /** One pass for each kind of test. With `hasDisk`, the tests of durability take turns on the real disk. */
-const byKind = (accepts, { hasDisk = false, ...conditions } = {}) =>
-  Object.entries(KINDS).map(([name, needsOf]) => ({
+const byKind = (accepts, { hasDisk = false, ...conditions } = {}, kinds = KINDS) =>
+  Object.entries(kinds).map(([name, needsOf]) => ({
     name,
     needs: (files) => ({ ...needsOf(files), disk: hasDisk && files.some(testsDurability) ? 1 : 0 }),
     includes: (file) => accepts(file) && kindOf(file) === name,
@@ -225,7 +225,11 @@ export const tiers = {
 export const SEARCH = { name: 'search' };
 
 export const soakPasses = [
-  ...byKind((file) => growsInSoak(file) && !PRODUCTION_SIZE.includes(file), SOAK),
+  ...byKind((file) => growsInSoak(file) && !PRODUCTION_SIZE.includes(file), SOAK, {
+    ...KINDS,
+    // Each pass of the soak has its own time, in which no job should always come last.
+    simulations: () => BUSY,
+  }),
   {
     name: 'production-size',
     needs: aloneOnDisk,

@@ -1,8 +1,6 @@
 /**
- * Runs deployments with replicas on Redis or Valkey, and then on the image `kvraft-redis`. This prints the table of
- * docs/redis-replicas.md#faults:
- *
- *     KVRAFT_TEST_SOAK=1 node --test --test-name-pattern=faults dist/test/process/packaging/image-replicas.slow.test.js
+ * Runs deployments with replicas on Redis or Valkey, and then on the image `kvraft-redis`. In the soak, this prints the table of
+ * docs/redis-replicas.md#faults, which also gives the command.
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
