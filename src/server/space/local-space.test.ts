@@ -39,3 +39,23 @@ test('a defragmentation fails if its checkpoint never fits', async () => {
     'The disk is too full to remove garbage: free some space, and run the command again.',
   );
 });
+
+test("an erasing compaction replaces the log's files only if the disk is not full", async (t) => {
+  for (const isFull of [false, true]) {
+    const succeed = (done: (error: null) => void): void => done(null);
+    const store = { files: { isFull }, checkpointError: null, whenDurable: succeed, shrink: succeed };
+    const wal = { removeSpares: () => undefined, renewFiles: t.mock.fn(() => true) };
+    const space = new LocalSpace({
+      clock: { monotonicMs: () => 0, setTimer: (_: number, callback: () => void) => setImmediate(callback) },
+      dataDirectory: `${import.meta.dirname}/missing`,
+      machine: { oldestVersionIn: () => 1, withheld: { isEmpty: false }, space: { defragment() {} } },
+      replica: { compaction: { trim() {} } },
+      store,
+      wal,
+    } as never);
+    let outcome;
+    while ((outcome = space.reclaim('run', 1)) === null) await new Promise(setImmediate);
+    assert.deepEqual([wal.renewFiles.mock.callCount(), outcome.isComplete], isFull ? [0, false] : [1, true]);
+    if (isFull) assert.match(outcome.notes.join(), /too full to replace the log's files. Deleted values/);
+  }
+});

@@ -107,7 +107,12 @@ export class LocalSpace {
     const erases = !machine.withheld.isEmpty;
     const failure = await this.defragment(erases);
     if (failure !== null) failures.push(failure);
-    if (erases && !(await this.#renewLog()))
+    // The log would free the files that removals need, and might not get their space back.
+    if (erases && (store.files.isFull === true || store.checkpointError !== null))
+      failures.push(
+        `The disk is too full to replace the log's files. ${STILL_THERE} Free some space, and run the command again.`,
+      );
+    else if (erases && !(await this.#renewLog()))
       failures.push(
         `The log keeps its old files, as it does for a server that is down and for a continuous backup that lags. ${STILL_THERE} Run the command again later.`,
       );
