@@ -47,6 +47,7 @@ function countingFile(file: VfsFile, work: LogWork): VfsFile {
       work.syncs++;
       file.syncSync();
     },
+    truncate: (size, done) => file.truncate(size, done),
     truncateSync: (size) => file.truncateSync(size),
     close: () => file.close(),
   };

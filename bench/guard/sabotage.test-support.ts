@@ -55,6 +55,7 @@ const file = (inner: VfsFile, changed: Partial<VfsFile>): VfsFile => ({
   sync: (done) => inner.sync(done),
   writeSync: (buffers, position) => inner.writeSync(buffers, position),
   syncSync: () => inner.syncSync(),
+  truncate: (size, done) => inner.truncate(size, done),
   truncateSync: (size) => inner.truncateSync(size),
   close: () => inner.close(),
   ...changed,

@@ -167,9 +167,9 @@ export class DiskWal implements Wal {
       onSpace: (error) => this.#events.onSpace(error),
       onFatal: (error) => this.#fail(error),
     });
+    if (parts.reserved !== null) this.#reserver.adopt(parts.reserved);
     this.#reserver.removeUnfitSpares();
-    if (parts.reserved === null) this.#reserveInTime();
-    else this.#reserver.adopt(parts.reserved);
+    this.#reserveInTime();
   }
 
   get durableIndex(): number {

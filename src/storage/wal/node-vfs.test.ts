@@ -64,6 +64,8 @@ test('files are written, read, renamed and removed', async (context) => {
   assert.equal(file.size(), 13);
   assert.equal(Buffer.from(file.read(2, 100)).toString(), 'hello world');
   assert.equal(file.read(13, 5).length, 0);
+  assert.equal(await new Promise((resolve) => file.truncate(10, resolve)), null);
+  assert.equal(file.size(), 10);
   file.truncateSync(7);
   file.close();
   assert.equal(Buffer.from(nodeVfs.readFile(path)).toString(), '>>hello');

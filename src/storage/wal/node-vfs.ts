@@ -256,6 +256,15 @@ class NodeFile implements VfsFile {
     fs.fdatasync(this.#descriptor, done);
   }
 
+  truncate(size: number, done: Done): void {
+    const step = (from: number): void => {
+      if (from <= size) return fs.fdatasync(this.#descriptor, done);
+      const next = Math.max(size, from - FREED_CHUNK_BYTES);
+      fs.ftruncate(this.#descriptor, next, (error) => (error === null ? step(next) : done(error)));
+    };
+    fs.fstat(this.#descriptor, (error, stats) => (error === null ? step(stats.size) : done(error)));
+  }
+
   /** Syncs the metadata too, as a new file requires. */
   syncAll(done: Done): void {
     fs.fsync(this.#descriptor, done);

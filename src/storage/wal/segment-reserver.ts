@@ -59,7 +59,7 @@ export class SegmentReserver {
   /** The size that it needs at least, for a record that is waiting. */
   #bytesMin = 0;
   #busy = false;
-  /** The size of the existing file that is being turned into a segment. */
+  /** The size of the existing file that is being truncated or turned into a segment. */
   #reusedBytes = 0;
   /** Why the last attempt failed. */
   #error: Error | null = null;
@@ -82,7 +82,7 @@ export class SegmentReserver {
     return this.#ready;
   }
 
-  /** True while a segment is being created. */
+  /** True while a segment is being created, or a spare file is being truncated. */
   get busy(): boolean {
     return this.#busy;
   }
@@ -118,8 +118,7 @@ export class SegmentReserver {
     const unfit = this.#spares.filter(({ size }) => size !== bytes);
     const last = this.#ready === null && unfit.length === this.#spares.length ? unfit.pop() : undefined;
     this.#removeSpares(unfit);
-    if (last !== undefined)
-      this.#spares = [this.#truncated(last, bytes)].filter((spare) => spare !== undefined);
+    if (last !== undefined && last.size > bytes) this.#truncate(last, bytes);
   }
 
   /** Reserves the ready segment again with the current size, in the same file if `reusesFile`. */
@@ -163,7 +162,7 @@ export class SegmentReserver {
     assert(this.#ready === null && this.#wanted === null, 'one segment is reserved at a time');
     this.#wanted = sequence;
     this.#bytesMin = bytesMin;
-    this.#create();
+    if (!this.#busy) this.#create();
   }
 
   /** Retries a failed attempt immediately, because space may have been freed. */
@@ -208,28 +207,31 @@ export class SegmentReserver {
     for (const { path } of spares) this.#attempt(() => this.#vfs.remove(path));
   }
 
-  /** Returns the spare with at most this size, or removes it if it cannot be truncated. */
-  #truncated(spare: Spare, size: number): Spare | undefined {
-    if (spare.size <= size) return spare;
-    const error = this.#attempt(() => {
-      const file = this.#vfs.open(spare.path, false);
-      try {
-        file.truncateSync(size);
-        file.syncSync();
-      } finally {
-        file.close();
-      }
+  /** Shortens a spare file in the background, or removes it if that fails. A segment that is wanted meanwhile is created afterwards. */
+  #truncate(spare: Spare, size: number): void {
+    this.#retry?.cancel();
+    this.#retry = null;
+    this.#spares = this.#spares.filter((other) => other !== spare);
+    this.#reusedBytes = spare.size;
+    this.#busy = true;
+    this.#openSpare(spare.path, (openError, file) => {
+      const end = (error: Error | null): void => {
+        file?.close();
+        this.#busy = false;
+        if (this.#closed !== null) return this.#closed();
+        if (error === null) this.#spares.push({ ...spare, size });
+        else this.#removeSpares([spare]);
+        if (this.#wanted !== null) this.#create();
+      };
+      if (file === null) end(openError);
+      else file.truncate(size, end);
     });
-    if (error === null) return { ...spare, size };
-    this.#removeSpares([spare]);
-    return undefined;
   }
 
   /** Prefers the newest spare, which is the most likely to be in the page cache. */
-  #takeSpare(bytesMin: number, bytesMax: number): Spare | undefined {
+  #takeSpare(bytesMin: number): Spare | undefined {
     const at = this.#spares.findLastIndex(({ size }) => size >= bytesMin);
-    const [spare] = at < 0 ? [] : this.#spares.splice(at, 1);
-    return spare && this.#truncated(spare, bytesMax);
+    return at < 0 ? undefined : this.#spares.splice(at, 1)[0];
   }
 
   /** With `smaller`, the segment takes the size of that spare file. */
@@ -242,7 +244,8 @@ export class SegmentReserver {
     const { prng, sizes } = this.#options;
     const id = 1 + prng.below(2 ** 32 - 1);
     const wantedBytes = Math.max(sizes.bytes, this.#bytesMin);
-    const spare = smaller ?? this.#takeSpare(wantedBytes, wantedBytes);
+    const spare = smaller ?? this.#takeSpare(wantedBytes);
+    if (spare !== undefined && spare.size > wantedBytes) return this.#truncate(spare, wantedBytes);
     const size = spare?.size ?? wantedBytes;
     const from = spare?.path ?? path + UNFINISHED_SUFFIX;
     this.#reusedBytes = spare?.size ?? 0;
@@ -303,7 +306,7 @@ export class SegmentReserver {
       return;
     }
     const bytesMin = Math.max(this.#bytesMin, this.#options.sizes.bytesMin);
-    const smaller = codeOf(error) === 'ENOSPC' ? this.#takeSpare(bytesMin, Infinity) : undefined;
+    const smaller = codeOf(error) === 'ENOSPC' ? this.#takeSpare(bytesMin) : undefined;
     if (smaller !== undefined) return this.#create(smaller);
     this.#retry = this.#options.clock.setTimer(RETRY_MS, () => this.#create());
     this.#report(error);

@@ -10,6 +10,8 @@ import {
   summary,
 } from '#test/support/storage/wal/wal-bench.js';
 import { SEGMENT_HEADER_BYTES } from './format.ts';
+import { SegmentReserver } from './segment-reserver.ts';
+import { createPrng } from '../../base/prng.ts';
 import { DiskFile } from '#dist/verification/sim/disk-file.js';
 import { sample } from '#test/support/full.js';
 
@@ -308,6 +310,27 @@ test('the log continues in its own files while another program takes all that it
   }
   assert.deepEqual(sizesOf(bench), [16, 16]);
   assert.equal(bench.powerLost().baseIndex, 140);
+});
+
+test('a spare file is truncated without blocking, and a segment that is wanted meanwhile gets it', () => {
+  const bench = new WalBench();
+  bench.rest();
+  const { disk } = bench;
+  const spares = [{ path: 'other/old.spare', size: 16_384 }];
+  disk.load(new Map(spares.map(({ path, size }) => [path, new Uint8Array(size)])));
+  disk.capacityBytes = 0;
+  const vfs = disk.peek();
+  const sizes = { bytes: 4_096, bytesMin: 4_096 };
+  const options = { sizes, spares, prng: createPrng(1), clock: bench.clock().clock };
+  const events = { onSettled: () => undefined, onSpace: assert.ifError, onFatal: assert.ifError };
+  const reserver = new SegmentReserver(vfs, vfs.openDirectory('other'), options, events);
+  let blockingChanges = 0;
+  disk.onBlockingChange = () => void blockingChanges++;
+  reserver.removeUnfitSpares();
+  reserver.reserve(1, 0);
+  bench.until(() => reserver.ready !== null);
+  assert.deepEqual([reserver.bytes, reserver.ready?.file.size()], [4_096, 4_096]);
+  assert.equal(blockingChanges, 1, 'only the rename blocks');
 });
 
 test('the first write to a block covers all of it, and the padding never reaches records or extends a file', (t) => {

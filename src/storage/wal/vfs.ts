@@ -19,6 +19,8 @@ export interface VfsFile {
   write(buffers: readonly Uint8Array[], position: number, done: Done): void;
   /** fdatasync: if it succeeds, all writes that completed before the call are durable. */
   sync(done: Done): void;
+  /** Shortens the file durably. Its blocks are freed gradually, because that can be slow. */
+  truncate(size: number, done: Done): void;
   /** Blocking versions of `write` and `sync`, for startup and identity files. They throw on error. */
   writeSync(buffers: readonly Uint8Array[], position: number): void;
   syncSync(): void;

@@ -512,6 +512,11 @@ export class SimDisk {
         alive();
         this.#sync(mount, file, done);
       },
+      truncate: (size, done) => {
+        alive();
+        file.truncate(size);
+        this.#sync(mount, file, done);
+      },
       writeSync: (buffers, position) => {
         alive();
         this.onBlockingChange();
