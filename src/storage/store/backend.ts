@@ -79,6 +79,8 @@ export interface StoreBackend {
   readonly mappedBytes?: number;
   /** See `Store.heldBytes`. Default: 0. */
   readonly heldBytes?: number;
+  /** See `Store.holdsPages`. Default: false. */
+  readonly holdsPages?: boolean;
   holdSpace?(): void;
   /** Null if files are stored as ordinary entries. Data appended to a file becomes durable with the next write. */
   readonly files: BackendFiles | null;

@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import { assert } from '../../base/assert.ts';
+import type { Clock } from '../../base/clock.ts';
 import type { Scrub } from '../../common/damage.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { InFlight } from '../../base/in-flight.ts';
@@ -17,13 +18,22 @@ import {
 import { mayHoldFileChunks, readRecords, recordBytes, writeRecord } from './batch-format.ts';
 import { removeRuns, Runs } from './bulk/runs.ts';
 import type { Generation } from './generation.ts';
-import { heldBytesOf, LEFT_BYTES_MIN, REFILL_SHARE, sizeOf, type Allocation } from './lmdb-held-space.ts';
+import {
+  heldBytesOf,
+  HOLD_PAUSE_MS,
+  HOLD_STEP_BYTES,
+  LEFT_BYTES_MIN,
+  PLENTY_BYTES,
+  REFILL_SHARE,
+  sizeOf,
+  type Allocation,
+} from './lmdb-held-space.ts';
 import { POSITION_KEY } from './keys.ts';
 import { removeCopy } from './lmdb-copy.ts';
 import { LmdbDirectory } from './lmdb-directory.ts';
 import { openEnv, pagedBytes, usedBytes } from './lmdb-env.ts';
 import { errorOf, failureOf, freeIn } from './lmdb-failures.ts';
-import { DATA_FILE, dataFileBytes, LOCK_BYTES, SPARE_LOCK_FILE } from './lmdb-file.ts';
+import { DATA_FILE, dataFileBytes, LOCK_BYTES, restoreLockFiles, SPARE_LOCK_FILE } from './lmdb-file.ts';
 import { journalPath, readJournal } from './lmdb-journal.ts';
 import { commitMove, type MovedTree } from './lmdb-move.ts';
 import { EnvReader } from './lmdb-reader.ts';
@@ -65,7 +75,7 @@ export function openLmdbStore(
   startThread = startWriterThread,
   prefetcher = newPrefetcher(options),
 ): Store {
-  const backend = new LmdbBackend(directory, startThread, prefetcher);
+  const backend = new LmdbBackend(directory, options.clock, startThread, prefetcher);
   const { files } = backend;
   const waitingBytes = Math.max(
     WAITING_PER_CHECKPOINTED * (options.checkpointBytes ?? Infinity),
@@ -89,6 +99,7 @@ const newPrefetcher = ({ clock, prefetchThreadsMax, logger }: StoreOptions): Dis
 class LmdbBackend implements StoreBackend {
   onFatal: (error: Error) => void = () => undefined;
   readonly prefetcher: DiskPrefetcher;
+  readonly #clock: Clock;
   readonly #directory: LmdbDirectory;
   readonly #writer: LmdbWriter;
   #name: string;
@@ -111,14 +122,19 @@ class LmdbBackend implements StoreBackend {
   /** Null except during a bulk load. */
   #runs: Runs | null = null;
   #isAllocating = false;
+  /** When space can be held again after a failure, and on a disk with plenty of it. See `HOLD_PAUSE_MS`. */
+  #retryHoldAtMs = -Infinity;
+  #refillAtMs = -Infinity;
   #isClosed = false;
 
-  constructor(directory: string, startThread: () => WriterThread, prefetcher: DiskPrefetcher) {
+  constructor(directory: string, clock: Clock, startThread: () => WriterThread, prefetcher: DiskPrefetcher) {
+    this.#clock = clock;
     this.prefetcher = prefetcher;
     this.#directory = new LmdbDirectory(directory);
     const current = this.#directory.current();
     this.#name = current ?? this.#directory.createFirst();
     this.#dataFile = `${this.#path}/${DATA_FILE}`;
+    restoreLockFiles(this.#path);
     this.#states = openStates(this.#path);
     this.files = filesIn(this.#path);
     this.files.prefetcher = prefetcher;
@@ -131,7 +147,7 @@ class LmdbBackend implements StoreBackend {
       closeEnv(this.#states, () => undefined);
       throw error;
     }
-    this.files.keepsSpares = this.#heldPageBytes > 0;
+    this.files.keepsSpares = this.holdsPages;
     this.#directory.removeLeftovers(this.#name);
     removeCopy(this.#path);
     removeRuns(this.#path);
@@ -164,6 +180,10 @@ class LmdbBackend implements StoreBackend {
 
   get heldBytes(): number {
     return this.#heldPageBytes + sizeOf(journalPath(this.#path)) + this.files.spareBytes;
+  }
+
+  get holdsPages(): boolean {
+    return this.#heldPageBytes > 0;
   }
 
   get isInterrupted(): boolean {
@@ -225,25 +245,12 @@ class LmdbBackend implements StoreBackend {
   }
 
   holdSpace(): void {
-    if (this.#runs !== null || this.#isClosed || this.#isAllocating || this.#shrinking.length > 0) return;
-    this.files.keepsSpares = this.#heldPageBytes > 0;
+    if (!this.#canHold) return;
+    this.files.keepsSpares = this.holdsPages;
     this.files.trimSpares(this.#wantedHeldBytes);
-    const file = this.#missingSpace();
-    if (file === undefined) return;
-    const directory = this.#path;
-    this.#isAllocating = true;
-    // Checkpoints wait meanwhile, so each turn extends one file. After a failure, the next call tries again.
-    const end = (error: Error | null): void => {
-      this.#isAllocating = false;
-      if (directory !== this.#path) return;
-      this.files.addSpare(file.path);
-      this.#endTurn();
-      if (error === null) this.holdSpace();
-    };
-    this.#inTurn(() => {
-      if (directory !== this.#path || this.#isClosed || this.#shrinking.length > 0) return end(null);
-      this.#writer.request({ type: 'allocate', directory, file }, 'cannot hold disk space', end);
-    });
+    const nowMs = this.#clock.monotonicMs();
+    if (this.#isAllocating || nowMs < this.#retryHoldAtMs) return;
+    if (nowMs >= this.#refillAtMs || this.files.freeBytes() < PLENTY_BYTES) this.#holdNext();
   }
 
   shrink(done: Done, spareBytes: number, erases = false): void {
@@ -404,6 +411,47 @@ class LmdbBackend implements StoreBackend {
 
   get #wantedHeldBytes(): number {
     return heldBytesOf(this.bytesOnDisk, this.files.isFull);
+  }
+
+  get #canHold(): boolean {
+    return this.#runs === null && !this.#isClosed && this.#shrinking.length === 0;
+  }
+
+  /** Extends the files that hold too little space, one after another. */
+  #holdNext(): void {
+    const file = this.#canHold ? this.#missingSpace() : undefined;
+    if (file === undefined) return;
+    const { files } = this;
+    this.#isAllocating = true;
+    this.#extend(this.#path, file, (error) => {
+      this.#isAllocating = false;
+      if (files !== this.files) return;
+      this.#refillAtMs = this.#clock.monotonicMs() + HOLD_PAUSE_MS;
+      if (error === null) {
+        files.addSpare(file.path);
+        this.#holdNext();
+      } else {
+        files.discardSpare(file.path);
+        this.#retryHoldAtMs = this.#refillAtMs;
+      }
+    });
+  }
+
+  /** Takes one turn for each step, so that checkpoints run in between. Ends early if space can no longer be held. */
+  #extend(directory: string, file: Allocation, done: Done): void {
+    const end = (error: Error | null, isComplete: boolean): void => {
+      if (directory !== this.#path) return done(null);
+      this.#endTurn();
+      if (error !== null || isComplete) done(error);
+      else this.#extend(directory, file, done);
+    };
+    this.#inTurn(() => {
+      if (directory !== this.#path || !this.#canHold) return end(null, true);
+      const step = { ...file, bytes: Math.min(file.bytes, sizeOf(file.path) + HOLD_STEP_BYTES) };
+      this.#writer.request({ type: 'allocate', directory, file: step }, 'cannot hold disk space', (error) =>
+        end(error, step.bytes === file.bytes),
+      );
+    });
   }
 
   /** Returns a file that holds too little space, and that the disk can afford to extend. */

@@ -14,6 +14,7 @@ import { writeWhole } from './write-whole.ts';
 export const DATA_FILE = 'data.mdb';
 export const LOCK_FILE = 'lock.mdb';
 export const SPARE_LOCK_FILE = 'lock.spare';
+const OLD_LOCK_FILE = 'lock.old';
 
 /** An upper bound on the size of a new, empty environment. */
 const FIRST_BYTES = 64 * 1024;
@@ -78,7 +79,7 @@ export function reserveLockFile(directory: string, name = LOCK_FILE): void {
 /** Puts the spare lock file in the place of the current one, which becomes the spare if the disk has no space for another. */
 export function replaceLockFile(directory: string): void {
   const [lock, spare] = [`${directory}/${LOCK_FILE}`, `${directory}/${SPARE_LOCK_FILE}`];
-  const old = `${directory}/lock.old`;
+  const old = `${directory}/${OLD_LOCK_FILE}`;
   fs.renameSync(lock, old);
   fs.renameSync(spare, lock);
   try {
@@ -87,6 +88,12 @@ export function replaceLockFile(directory: string): void {
     return fs.renameSync(old, spare);
   }
   fs.rmSync(old);
+}
+
+/** Restores both lock files after a crash in `replaceLockFile`, without needing free space. */
+export function restoreLockFiles(directory: string): void {
+  const [lock, old] = [`${directory}/${LOCK_FILE}`, `${directory}/${OLD_LOCK_FILE}`];
+  if (fs.existsSync(old)) fs.renameSync(old, fs.existsSync(lock) ? `${directory}/${SPARE_LOCK_FILE}` : lock);
 }
 
 /** Throws the system error if LMDB could not open its files. The library would free memory twice and crash the process. */

@@ -25,6 +25,14 @@ const FULL_UNTIL_BYTES = 8 * MIB;
 export const LEFT_BYTES_MIN = 12 * MIB;
 /** Space is held again once less than this share of it is left. */
 export const REFILL_SHARE = 3 / 4;
+/** Checkpoints and a shutdown wait while a file is extended, so it grows by at most this much at a time. */
+export const HOLD_STEP_BYTES = 4 * MIB;
+/**
+ * The pause after a failure, as under a quota, which the free space does not show. A disk with the given free space also pauses
+ * after a success, or all growth of LMDB's file would be written twice.
+ */
+export const HOLD_PAUSE_MS = 60_000;
+export const PLENTY_BYTES = 4 * 1024 * MIB;
 
 /** The space that files free on a full disk is visible for a moment before another program takes it. */
 export const isFullAt = (freeBytes: number, wasFull: boolean): boolean =>
@@ -49,15 +57,22 @@ export interface Allocation {
   readonly bytes: number;
 }
 
-/** Extends a file with zeroes, creating it if needed. It syncs in steps, because one large sync would delay the log's. */
+/**
+ * Extends a file with zeroes, creating it if needed. It syncs in steps, because one large sync would delay the log's. On failure the file
+ * returns to its earlier size, so that it does not take the last free space.
+ */
 export function allocate({ path, bytes }: Allocation): void {
   const file = fs.openSync(path, fs.constants.O_WRONLY | fs.constants.O_CREAT, PRIVATE_FILE);
+  const { size } = fs.fstatSync(file);
   try {
     const zeroes = new Uint8Array(MIB);
-    for (let at = fs.fstatSync(file).size; at < bytes;) {
+    for (let at = size; at < bytes;) {
       at = writeWhole(file, zeroes.subarray(0, bytes - at), at);
       fs.fdatasyncSync(file);
     }
+  } catch (error) {
+    truncateTo(path, size);
+    throw error;
   } finally {
     fs.closeSync(file);
   }

@@ -211,6 +211,10 @@ export class OverlayStore implements Store {
     return this.#backend.heldBytes ?? 0;
   }
 
+  get holdsPages(): boolean {
+    return this.#backend.holdsPages ?? false;
+  }
+
   holdSpace(): void {
     if (!this.#failed && this.#closing === null) this.#backend.holdSpace?.();
   }

@@ -138,3 +138,23 @@ test('an append that does not fit fails only the checkpoints that refer to it', 
   files.noteFreeze();
   assert.equal(settle(), null);
 });
+
+test('blocking appends delay only the checkpoints that began after them', () => {
+  const { disk, scheduler } = new Bench(1);
+  Object.assign(disk.faults, { syncMsMin: 10, syncMsMax: 10 });
+  const files = new VfsFiles(disk.mount(), DIRECTORY, () => Infinity);
+  files.waitingBytesMax = 0;
+  const file = files.open('values-1', 0) ?? assert.fail();
+  const settledMs: number[] = [];
+  for (let ms = 0; ms < 100; ms++) {
+    file.append(Buffer.from('value'));
+    if (ms < 2) {
+      files.noteFreeze();
+      file.append(Buffer.from('later'));
+      files.settle(() => settledMs.push(scheduler.nowMs));
+    }
+    scheduler.runFor(1);
+  }
+  // The first checkpoint also syncs the directory, and the second one needs another sync of the file.
+  assert.deepEqual(settledMs.map(Math.round), [20, 20]);
+});

@@ -234,6 +234,8 @@ export interface Store extends StateStorage {
   readonly mappedBytes: number;
   /** The space that files hold beyond `bytesOnDisk`, in which the checkpoints of removals fit on a full disk. */
   readonly heldBytes: number;
+  /** Whether `heldBytes` includes space for new pages. Without it, the rest does not make a checkpoint fit. */
+  readonly holdsPages: boolean;
   /** Adjusts `heldBytes` to the size of the state, in the background. Call this periodically. */
   holdSpace(): void;
   /**

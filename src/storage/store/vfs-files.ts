@@ -1,3 +1,4 @@
+import { basename } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.ts';
 import { damageOfRead, type Scrub } from '../../common/damage.ts';
@@ -143,6 +144,11 @@ export class VfsFiles implements BackendFiles {
   /** Ignores a file that is not a spare. */
   addSpare(path: string): void {
     if (!this.#isClosed) this.#spares.add(path);
+  }
+
+  /** Frees a spare file that could not be completed. Ignores any other file. */
+  discardSpare(path: string): void {
+    if (!this.#isClosed && isSpare(basename(path))) this.#detach(path, 0);
   }
 
   /** Frees the spare files that are not needed. Once the disk has space again, it also frees the unused end of those that are in use. */
@@ -585,7 +591,10 @@ class WrittenFile implements StateFile {
     const hasNeeded = this.#settling.length > 0 && (next === undefined || next.offset >= this.#neededBytes);
     const isDue = this.#unsyncedBytes >= SYNC_BYTES || hasNeeded;
     const syncedBytes = this.#unsyncedBytes;
-    if (isDue && syncedBytes > 0) return file.sync(this.#begin((error) => this.#synced(syncedBytes, error)));
+    if (isDue && syncedBytes > 0) {
+      const waiters = hasNeeded ? this.#settling.length : 0;
+      return file.sync(this.#begin((error) => this.#synced(syncedBytes, waiters, error)));
+    }
     if (hasNeeded) {
       this.#settled(null);
       return this.#write();
@@ -620,13 +629,14 @@ class WrittenFile implements StateFile {
     this.#write();
   }
 
-  /** A sync does not cover the blocking writes since it began. */
-  #synced(bytes: number, error: Error | null): void {
+  /** A sync does not cover the blocking writes since it began. The first `waiters` callers in `#settling` do not need those. */
+  #synced(bytes: number, waiters: number, error: Error | null): void {
     if (error !== null) {
       this.#syncError = new Error(`cannot sync a state file: ${error.message}`);
       return this.#settled(this.#syncError);
     }
     this.#unsyncedBytes -= bytes;
+    for (const done of this.#settling.splice(0, waiters)) done(null);
     this.#write();
   }
 

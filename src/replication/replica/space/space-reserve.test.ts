@@ -87,6 +87,7 @@ function shortServer(entryBytes = 0) {
       bytesOnDisk: 9_000 * MIB,
       freePageBytes: 0,
       heldBytes: 0,
+      holdsPages: false,
       dirtyBytes: 0,
     },
     ...{
@@ -162,6 +163,7 @@ test('a disk that is kept full holds no proposals, and paces entries until its h
   const { reserve, store, user, tickAt } = shortServer();
   store.files.isFull = true;
   store.heldBytes = 12 * MIB;
+  store.holdsPages = true;
   tickAt(0);
   assert.deepEqual([reserve.level, reserve.holdsProposals], ['nearly-full', false]);
   user.unsavedBytes = 2 * MIB;
@@ -170,6 +172,18 @@ test('a disk that is kept full holds no proposals, and paces entries until its h
   assert.equal(reserve.mustWait, true);
   store.checkpointFailures = 3;
   assert.equal(reserve.mustWait, false);
+});
+
+test('the log and the pace give way to a failed checkpoint if only a leftover journal holds space', (t) => {
+  for (const holdsPages of [false, true]) {
+    const { store, wal, user, space, tickAt } = shortServer();
+    const { mock } = t.mock.method(wal, 'limitSegments');
+    Object.assign(store, { heldBytes: MIB, holdsPages, checkpointError: new Error('the disk is full') });
+    store.files.isFull = space.isFull = true;
+    user.unsavedBytes = 2 * MIB;
+    const [mustWait] = tickAt(0);
+    assert.deepEqual([mustWait, mock.calls.at(-1)?.arguments], holdsPages ? [true, [2 * MIB]] : [false, [0]]);
+  }
 });
 
 test('entries that change nothing also wait for a checkpoint, before their log takes the free space', () => {

@@ -223,7 +223,7 @@ export class SpaceReserve {
     if (this.#spareBytes === Infinity) return false;
     const { store, machine } = this.#parts;
     const mayFitHeld = store.checkpointFailures <= HELD_ATTEMPTS && store.files.isFull === true;
-    if (store.checkpointError !== null && !(mayFitHeld && store.heldBytes > 0)) return false;
+    if (store.checkpointError !== null && !(mayFitHeld && store.holdsPages)) return false;
     if (this.#dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * this.#workingBytes, this.#spareBytes)) return true;
     if (this.#replayBytes > this.backlogBytesMax) return true;
     return this.#isUrgent && machine.space?.isDefragmenting === true;
@@ -340,7 +340,7 @@ export class SpaceReserve {
         : Infinity,
     );
     // On a full disk, the log would not get back what it frees. It gives way only to checkpoints that have no space of their own.
-    const keepsLog = (space.isFull || store.files.isFull === true) && heldBytes > 0;
+    const keepsLog = (space.isFull || store.files.isFull === true) && store.holdsPages;
     const keptBytes = keepsLog ? KEPT_SEGMENT_SHARE * Math.min(logBytes, KEPT_LOG_BYTES_MAX) : 0;
     wal.limitSegments(Math.max(space.isFull ? 0 : affordable, keptBytes));
     const segmentBytes = wal.newSegmentBytes;
