@@ -6,7 +6,6 @@ import { connect } from '#dist/client/index.js';
 import { kvraft } from '../../support/command.ts';
 import { full } from '../../support/full.ts';
 import { freePorts } from '../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
 import { CLOSED, RawRedis } from '../../support/server/protocols/redis/redis.ts';
 import { cannotMount, SmallDisk } from '../../support/small-disk.ts';
@@ -297,13 +296,12 @@ async function assertBackedUp(cluster: ProcessCluster, keys: number, ...options:
 
 for (const engine of ['Raft', 'primary/backup']) {
   test(`a backup from a full disk has every acknowledged write: ${engine}`, { skip }, async () => {
-    await using whole =
-      engine === 'Raft'
-        ? await ProcessCluster.create(1, settings)
-        : await PrimaryBackupCluster.create(1, 1, undefined, settings);
-    const cluster = whole instanceof ProcessCluster ? whole : whole.servers;
+    await using cluster = await ProcessCluster.create(
+      { size: 1, monitors: engine === 'Raft' ? 0 : 1 },
+      settings,
+    );
     using disk = mountFor(cluster, 0);
-    if (whole instanceof PrimaryBackupCluster) whole.startMonitors(0);
+    cluster.monitors.startAll();
     cluster.startAll();
     await cluster.up();
     await takesWrites(cluster, 0);

@@ -6,7 +6,6 @@ import { connect, type Client } from '#dist/client/index.js';
 import { redisOf } from '#dist/client/collections.js';
 import { kvraft } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { redisClient } from '../../support/redis-data.ts';
 import { RawRedis } from '../../support/server/protocols/redis/redis.ts';
@@ -302,20 +301,21 @@ test(
   'a primary and its backup accept only removals while their disks are nearly full',
   { skip },
   async () => {
-    await using cluster = await PrimaryBackupCluster.create(2, 1);
-    const { servers } = cluster;
-    using first = mountFor(servers, 0);
-    using second = mountFor(servers, 1);
-    await cluster.startAll();
-    await using client = await clientOf(servers, 0);
+    await using cluster = await ProcessCluster.create({ size: 2, monitors: 1 });
+    using first = mountFor(cluster, 0);
+    using second = mountFor(cluster, 1);
+    await cluster.launch();
+    await using client = await clientOf(cluster, 0);
     await client.put('old', 'v');
-    await nearlyFill(servers, 0, first);
-    await nearlyFill(servers, 1, second);
+    await nearlyFill(cluster, 0, first);
+    await nearlyFill(cluster, 1, second);
     await until('writes are refused', async () => !(await isAccepted(client.put('old', 'v'))));
     await client.delete('old');
     first.free();
     second.free();
     await until('writes are accepted', () => isAccepted(client.put('new', 'v')));
-    assert.equal((await servers.converged()).keys, 1);
+    assert.equal((await cluster.converged()).keys, 1);
+    // A server exits with an error if its disk is unmounted first.
+    await cluster.kill('SIGKILL', 0, 1);
   },
 );

@@ -7,7 +7,6 @@ import { test } from 'node:test';
 import { connect, type Client } from '#dist/client/index.js';
 import { kvraft } from '../../support/command.ts';
 import { isAccepted } from '../../support/disk-filler.ts';
-import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { cannotMount, SmallDisk } from '../../support/small-disk.ts';
 
@@ -116,17 +115,18 @@ test(
 );
 
 test('a lagging server of the primary/backup engine discards its data for a snapshot', { skip }, async () => {
-  await using whole = await PrimaryBackupCluster.create(2, 1, undefined, settings);
-  const cluster = whole.servers;
+  await using cluster = await ProcessCluster.create({ size: 2, monitors: 1 }, settings);
   using first = mountFor(cluster, 0);
   using second = mountFor(cluster, 1);
-  await whole.startAll();
-  const backup = (await whole.inSync()).backup ?? 0;
+  await cluster.launch();
+  const backup = (await cluster.monitors.inSync()).backup ?? 0;
   await using client = await clientOf(cluster, 1 - backup);
   await leaveBehind(cluster, client, backup);
   cluster.start(backup);
   await assertCaughtUp(cluster, backup, backup === 0 ? first : second);
-  await whole.inSync();
+  await cluster.monitors.inSync();
+  // A server exits with an error if its disk is unmounted first.
+  await cluster.kill('SIGKILL', 0, 1);
 });
 
 test('a follower whose disk is too full to log the removals rebuilds itself', { skip }, async () => {
