@@ -160,11 +160,11 @@ export class DiskFiller {
     return [...this.#items].reduce((sum, [{ valueBytes }, { length }]) => sum + valueBytes * length, 0);
   }
 
-  /** Adds about a mebibyte. Returns false if any of it is refused. */
-  async add(clients: Clients, type: DataType): Promise<boolean> {
+  /** Adds about this much. Returns false if any of it is refused. */
+  async add(clients: Clients, type: DataType, bytes = BATCH_BYTES): Promise<boolean> {
     const stored = this.#items.get(type) ?? [];
     this.#items.set(type, stored);
-    const items = Array.from({ length: Math.ceil(BATCH_BYTES / type.valueBytes) }, () => this.#nextItem++);
+    const items = Array.from({ length: Math.ceil(bytes / type.valueBytes) }, () => this.#nextItem++);
     const chunks = chunksOf(items, type.isCollection ? Math.ceil(COMMAND_BYTES / type.valueBytes) : 1);
     const accepted = await Promise.all(chunks.map((chunk) => isAccepted(type.add(clients, chunk))));
     stored.push(...chunks.filter((_, at) => accepted[at]).flat());

@@ -22,6 +22,8 @@ const DISK_MIB = 256;
 const DATA_BYTES = 24 * MIB;
 /** Scattered removals of this share rewrite more pages of a set than the spare files hold. */
 const REMOVED_SHARE = 1 / 32;
+/** Each small value under a random key can split a page. Twice as many would split more than a state of this size holds. */
+const PENDING_BYTES = MIB / 2;
 
 const skip = cannotMount();
 
@@ -63,7 +65,7 @@ for (const type of DATA_TYPES) {
       await filler.fillTo(clients, type, DATA_BYTES);
       await holdsSpace(cluster, disk);
       // The disk fills while these writes wait for their checkpoint.
-      await filler.add(clients, type);
+      await filler.add(clients, type, PENDING_BYTES);
       disk.resizeToLeave(32 * MIB);
       disk.keepFull();
       await filler.remove(clients, REMOVED_SHARE);
