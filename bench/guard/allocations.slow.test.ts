@@ -28,10 +28,10 @@ async function allocations(work: string, waste = 0): Promise<number> {
 
 /**
  * Heap bytes per request on three servers, including the simulated disks. The limits leave at least 25%
- * headroom, because Node.js versions differ.
+ * headroom on Node.js 26, because its versions differ.
  */
-const WRITE_BYTES_MAX = 5_200;
-const READ_BYTES_MAX = 1_200;
+const WRITE_BYTES_MAX = 7_300;
+const READ_BYTES_MAX = 1_600;
 /** Extra objects per operation in the simulated regression. */
 const WASTE = 100;
 
