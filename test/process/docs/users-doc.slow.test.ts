@@ -18,7 +18,7 @@ function commands(): string[] {
 test('the documented commands enable authentication and recover administrator access', async () => {
   const [create = '', watch, switchOn = '', backupUser = '', deny = '', allow = '', rules = '', ...recovery] =
     commands();
-  const [restart, logIn = '', newToken = '', newPassword = '', cleanUp = '', ...more] = recovery;
+  const [narrow = '', restart, logIn = '', newToken = '', newPassword = '', cleanUp = '', ...more] = recovery;
   assert.deepEqual(
     [watch, restart, more].map(String).map((text) => text.trim()),
     [
@@ -54,6 +54,7 @@ test('the documented commands enable authentication and recover administrator ac
   assert.match((await shell(`${deny}\nkvraft role list`, asAda)).stdout, /queues .*flushall/);
   assert.match((await shell(`${allow}\nkvraft role list`, asAda)).stdout, /exporter .*slowlog/);
   assert.match((await shell(`${rules}\nkvraft role list`, asAda)).stdout, /sessions .*~\*:session/);
+  assert.match((await shell(`${narrow}\nkvraft role list`, asAda)).stdout, /reports .*-@all/);
 
   await cluster.kill('SIGTERM', 0);
   const file = join(folder, 'admin.token');
