@@ -18,7 +18,7 @@ function whyBusy(server: ServerStatus, leader: ServerStatus): string | null {
   if (server.leaderId !== leader.id || server.clusterId !== leader.clusterId)
     return 'does not follow the leader';
   if (server.waiting !== '') return `is waiting: ${server.waiting}`;
-  if (server.integrity?.isQuarantined === true) return `is quarantined: ${server.integrity.damage}`;
+  if (server.integrity?.isQuarantined) return `is quarantined: ${server.integrity.damage}`;
   if (server.reconfiguring === true) return 'has an unfinished configuration change';
   if (awaitsVote(server.id, leader)) return 'has yet to become a voter';
   if (server.lastApplied !== leader.commitIndex || server.commitIndex !== leader.commitIndex)
