@@ -32,10 +32,11 @@ test('a long uncommitted tail does not block the entry that commits it', () => {
 });
 
 test('only the committed entries that wait to be applied count as a backlog', () => {
-  const waits = (appliedIndex: number, commitIndex: number): boolean => {
+  const waits = (appliedIndex: number, commitIndex: number, unstableCommittedBytes = 0): boolean => {
     const base = parts(0, 0, 10);
     const store = { ...base.store, position: { index: appliedIndex } } as typeof base.store;
-    return hasBacklog({ ...base, store, node: { logBytes: 0, commitIndex } }, 200);
+    return hasBacklog({ ...base, store, node: { logBytes: 0, commitIndex, unstableCommittedBytes } }, 200);
   };
   assert.deepEqual([waits(7, 10), waits(8, 10), waits(1, 3), waits(1, 4)], [true, false, false, true]);
+  assert.ok(waits(8, 10, 1), 'entries that have arrived in this turn count too');
 });

@@ -82,7 +82,7 @@ export class Unapplied {
 }
 
 export interface StoreParts {
-  readonly node: Pick<CoreNode, 'logBytes' | 'commitIndex'>;
+  readonly node: Pick<CoreNode, 'logBytes' | 'commitIndex' | 'unstableCommittedBytes'>;
   readonly wal: Pick<Wal, 'entries'>;
   readonly store: Store;
   readonly machine: Pick<StateMachine, 'logBytesMax'>;
@@ -98,9 +98,13 @@ export function isFull({ node, wal, store, machine, options }: StoreParts): bool
   );
 }
 
-/** Whether the committed entries that wait to be applied take more than `bytesMax` of the log. */
+/**
+ * Whether the committed entries that wait to be applied take more than `bytesMax` of the log. That includes those of this turn, in
+ * which a follower that lags can receive many messages.
+ */
 export const hasBacklog = ({ node, store, wal }: StoreParts, bytesMax: number): boolean =>
-  bytesMax < Infinity && wal.entries.bytesBetween(store.position.index, node.commitIndex) > bytesMax;
+  bytesMax < Infinity &&
+  wal.entries.bytesBetween(store.position.index, node.commitIndex) + node.unstableCommittedBytes > bytesMax;
 
 /** Whether the log must not grow until the store has caught up. */
 export const isBehind = (parts: StoreParts, backlogBytesMax: number): boolean =>
