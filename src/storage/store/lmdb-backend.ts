@@ -431,7 +431,9 @@ class LmdbBackend implements StoreBackend {
         files.addSpare(file.path);
         this.#holdNext();
       } else {
-        files.discardSpare(file.path);
+        // On a disk that is filling up, the part that a spare file has already taken would not come back.
+        if (files.freeBytes() < LEFT_BYTES_MIN) files.addSpare(file.path);
+        else files.discardSpare(file.path);
         this.#retryHoldAtMs = this.#refillAtMs;
       }
     });

@@ -61,6 +61,17 @@ test('a file that a quota stops returns to its size, and the next attempt waits'
   }
 });
 
+test('a spare file keeps its completed steps if the disk fills meanwhile', async (t) => {
+  const { disk, syncs, hold, close } = openLarge(t, 32, 1_000);
+  const fill = (): never => {
+    disk.bavail = 0;
+    assert.fail(Object.assign(new Error('no space left'), { code: 'ENOSPC' }));
+  };
+  syncs.mockImplementationOnce(fill, 4 + 4 + 1 + 6);
+  assert.equal(await hold(), 8 + 4);
+  await close();
+});
+
 test('closing waits for only one step of the held space', async (t) => {
   const { store, syncs, close } = openLarge(t, 512, 1_000);
   store.holdSpace();
