@@ -69,9 +69,9 @@ function outdatedMembers(facts: Facts<Status>): Finding | null {
   const [names, runs] = [namesOf(outdated), outdated.length === 1 ? 'runs' : 'run'];
   const servers = outdated.flatMap((each) => each.servers);
   const summary = `${names} ${runs} a version of kvraft before ${OLDEST_VERSION}`;
-  const upgraded = facts.running.find(
-    ({ release, clusterId }) => release >= OLDEST_RELEASE && clusterId !== '',
-  );
+  const founded = leader === undefined ? facts.running.filter(({ clusterId }) => clusterId !== '') : [leader];
+  const isOneCluster = new Set(founded.map(({ clusterId }) => clusterId)).size === 1;
+  const upgraded = isOneCluster ? founded.find(({ release }) => release >= OLDEST_RELEASE) : undefined;
   if (upgraded !== undefined)
     return {
       severity: leader === undefined ? 'critical' : 'warning',
