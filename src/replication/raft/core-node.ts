@@ -98,12 +98,6 @@ export abstract class CoreNode<M = unknown> {
   get logBytes(): number {
     return this.#state.log.bytes;
   }
-  /** The data size of the committed entries that no Ready has passed to the log on the disk yet. */
-  get unstableCommittedBytes(): number {
-    const { log, unstableIndex, commitIndex } = this.#state;
-    if (commitIndex < unstableIndex) return 0;
-    return log.slice(unstableIndex, commitIndex + 1).reduce((sum, { data }) => sum + data.length, 0);
-  }
   get uncommittedBytes(): number {
     return this.#state.uncommittedBytes;
   }

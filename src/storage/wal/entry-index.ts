@@ -37,6 +37,11 @@ export class EntryIndex {
     this.#vfs = vfs;
   }
 
+  /** Zero without entries. */
+  get lastIndex(): number {
+    return this.#spans.at(-1)?.lastIndex ?? 0;
+  }
+
   /** Counts a gap towards the next entry, so that the limits on the log's size include it. */
   addGap(bytes: number): void {
     this.#gapBytes += bytes;
@@ -76,7 +81,7 @@ export class EntryIndex {
 
   /** Removes the entries from `index` on. Returns false if there were none. */
   truncateFrom(index: number): boolean {
-    if ((this.#spans.at(-1)?.lastIndex ?? 0) < index) return false;
+    if (this.lastIndex < index) return false;
     this.#spans.length = this.#search((span) => span.firstIndex >= index);
     const last = this.#spans.at(-1);
     if (last !== undefined) {

@@ -37,7 +37,10 @@ export interface WalEvents {
 /** The write-ahead log as the replica uses it. */
 export interface Wal {
   /** The entries whose writes have started. */
-  readonly entries: Pick<EntryIndex, 'read' | 'termAt' | 'bytesAfter' | 'bytesBetween' | 'indexBefore'>;
+  readonly entries: Pick<
+    EntryIndex,
+    'lastIndex' | 'read' | 'termAt' | 'bytesAfter' | 'bytesBetween' | 'indexBefore'
+  >;
   /** The last index that is synced to the local disk. */
   readonly durableIndex: number;
   /** The state made durable by the last sync. It still includes entries that a queued write will replace. */

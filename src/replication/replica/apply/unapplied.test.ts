@@ -7,8 +7,9 @@ const parts = (logBytes: number, dirtyBytes: number, durableIndex: number): Para
     node: { logBytes, commitIndex: 10 },
     wal: {
       entries: {
+        lastIndex: 10,
         bytesAfter: (index: number) => 100 * (10 - index),
-        bytesBetween: (index: number, lastIndex: number) => 100 * (lastIndex - index),
+        bytesBetween: (index: number, lastIndex: number) => 100 * (Math.min(lastIndex, 10) - index),
       },
     },
     store: { dirtyBytes, durablePosition: { index: durableIndex } },
@@ -32,11 +33,16 @@ test('a long uncommitted tail does not block the entry that commits it', () => {
 });
 
 test('only the committed entries that wait to be applied count as a backlog', () => {
-  const waits = (appliedIndex: number, commitIndex: number, unstableCommittedBytes = 0): boolean => {
+  const waits = (appliedIndex: number, commitIndex: number): boolean => {
     const base = parts(0, 0, 10);
     const store = { ...base.store, position: { index: appliedIndex } } as typeof base.store;
-    return hasBacklog({ ...base, store, node: { logBytes: 0, commitIndex, unstableCommittedBytes } }, 200);
+    const entries = (from: number, to: number) => Array(to - from).fill({ data: new Uint8Array(1) });
+    return hasBacklog({ ...base, store, node: { logBytes: 0, commitIndex, firstIndex: 1, entries } }, 200);
   };
   assert.deepEqual([waits(7, 10), waits(8, 10), waits(1, 3), waits(1, 4)], [true, false, false, true]);
-  assert.ok(waits(8, 10, 1), 'entries that have arrived in this turn count too');
+  assert.deepEqual(
+    [waits(10, 11), waits(11, 11)],
+    [true, false],
+    'entries that the log has yet to write count too',
+  );
 });

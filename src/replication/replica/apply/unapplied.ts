@@ -1,7 +1,7 @@
 import type { StateMachine } from '../../../common/state-machine.ts';
 import { assert } from '../../../base/assert.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
-import type { Entry } from '../../raft/types.ts';
+import { ENTRY_BYTES, type Entry } from '../../raft/types.ts';
 import type { Store } from '../../../storage/store/store.ts';
 import type { Wal } from '../../../storage/wal/wal-types.ts';
 import type { LongWork } from '../stalls/long-work.ts';
@@ -82,7 +82,7 @@ export class Unapplied {
 }
 
 export interface StoreParts {
-  readonly node: Pick<CoreNode, 'logBytes' | 'commitIndex' | 'unstableCommittedBytes'>;
+  readonly node: Pick<CoreNode, 'logBytes' | 'commitIndex' | 'firstIndex' | 'entries'>;
   readonly wal: Pick<Wal, 'entries'>;
   readonly store: Store;
   readonly machine: Pick<StateMachine, 'logBytesMax'>;
@@ -98,13 +98,16 @@ export function isFull({ node, wal, store, machine, options }: StoreParts): bool
   );
 }
 
-/**
- * Whether the committed entries that wait to be applied take more than `bytesMax` of the log. That includes those of this turn, in
- * which a follower that lags can receive many messages.
- */
-export const hasBacklog = ({ node, store, wal }: StoreParts, bytesMax: number): boolean =>
-  bytesMax < Infinity &&
-  wal.entries.bytesBetween(store.position.index, node.commitIndex) + node.unstableCommittedBytes > bytesMax;
+/** Whether the committed entries that wait to be applied take more than `bytesMax` of the log. */
+export function hasBacklog({ node, store, wal }: StoreParts, bytesMax: number): boolean {
+  if (bytesMax === Infinity) return false;
+  let bytes = wal.entries.bytesBetween(store.position.index, node.commitIndex);
+  // A follower that lags can receive many messages before the log starts to write the first.
+  const unwritten = Math.max(node.firstIndex, store.position.index + 1, wal.entries.lastIndex + 1);
+  if (unwritten <= node.commitIndex)
+    for (const { data } of node.entries(unwritten, node.commitIndex + 1)) bytes += ENTRY_BYTES + data.length;
+  return bytes > bytesMax;
+}
 
 /** Whether the log must not grow until the store has caught up. */
 export const isBehind = (parts: StoreParts, backlogBytesMax: number): boolean =>
