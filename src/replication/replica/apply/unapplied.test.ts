@@ -36,7 +36,8 @@ test('only the committed entries that wait to be applied count as a backlog', ()
   const waits = (appliedIndex: number, commitIndex: number): boolean => {
     const base = parts(0, 0, 10);
     const store = { ...base.store, position: { index: appliedIndex } } as typeof base.store;
-    const entries = (from: number, to: number) => Array(to - from).fill({ data: new Uint8Array(1) });
+    const entry = { index: 0, term: 1, type: 'normal', stampMs: 0, data: new Uint8Array(1) } as const;
+    const entries = (from: number, to: number) => Array.from({ length: to - from }, () => entry);
     return hasBacklog({ ...base, store, node: { logBytes: 0, commitIndex, firstIndex: 1, entries } }, 200);
   };
   assert.deepEqual([waits(7, 10), waits(8, 10), waits(1, 3), waits(1, 4)], [true, false, false, true]);
