@@ -39,3 +39,6 @@ export interface HardState {
 
 /** The memory overhead of an entry (the object and its byte view), which dominates for small entries. */
 export const ENTRY_BYTES = 200;
+
+/** The size of an entry in memory, in which the limits of the log are measured. */
+export const entryBytes = ({ data }: Entry): number => ENTRY_BYTES + data.length;

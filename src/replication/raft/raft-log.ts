@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts';
-import { ENTRY_BYTES, type Entry } from './types.ts';
+import { entryBytes, type Entry } from './types.ts';
 
 /**
  * How many evicted slots may remain in the array before it is copied. This amortizes the cost of
@@ -7,8 +7,7 @@ import { ENTRY_BYTES, type Entry } from './types.ts';
  */
 const SLACK_ENTRIES = 4_096;
 
-const bytesOf = (entry: Entry | undefined): number =>
-  entry === undefined ? 0 : ENTRY_BYTES + entry.data.length;
+const bytesOf = (entry: Entry | undefined): number => (entry === undefined ? 0 : entryBytes(entry));
 
 /** A placeholder for evicted entries, so that their data can be garbage collected at once. */
 const EVICTED: Entry = { index: 0, term: 0, type: 'normal', stampMs: 0, data: new Uint8Array(0) };

@@ -1,7 +1,7 @@
 import type { StateMachine } from '../../../common/state-machine.ts';
 import { assert } from '../../../base/assert.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
-import { ENTRY_BYTES, type Entry } from '../../raft/types.ts';
+import { entryBytes, type Entry } from '../../raft/types.ts';
 import type { Store } from '../../../storage/store/store.ts';
 import type { Wal } from '../../../storage/wal/wal-types.ts';
 import type { LongWork } from '../stalls/long-work.ts';
@@ -105,7 +105,7 @@ export function hasBacklog({ node, store, wal }: StoreParts, bytesMax: number): 
   // A follower that lags can receive many messages before the log starts to write the first.
   const unwritten = Math.max(node.firstIndex, store.position.index + 1, wal.entries.lastIndex + 1);
   if (unwritten <= node.commitIndex)
-    for (const { data } of node.entries(unwritten, node.commitIndex + 1)) bytes += ENTRY_BYTES + data.length;
+    for (const entry of node.entries(unwritten, node.commitIndex + 1)) bytes += entryBytes(entry);
   return bytes > bytesMax;
 }
 
