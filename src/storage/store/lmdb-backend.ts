@@ -4,8 +4,6 @@ import type { Clock } from '../../base/clock.ts';
 import type { Scrub } from '../../common/damage.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { InFlight } from '../../base/in-flight.ts';
-import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
-import { FILES, nameOfChunk, type StateFile } from '../../common/state-files.ts';
 import {
   diskError,
   stateClosed,
@@ -15,7 +13,6 @@ import {
   type Done,
   type StoreBackend,
 } from './backend.ts';
-import { mayHoldFileChunks, readRecords, recordBytes, writeRecord } from './batch-format.ts';
 import { removeRuns, Runs } from './bulk/runs.ts';
 import type { Generation } from './generation.ts';
 import {
@@ -34,6 +31,7 @@ import { LmdbDirectory } from './lmdb-directory.ts';
 import { openEnv, pagedBytes, usedBytes } from './lmdb-env.ts';
 import { errorOf, failureOf, freeIn } from './lmdb-failures.ts';
 import { DATA_FILE, dataFileBytes, LOCK_BYTES, restoreLockFiles, SPARE_LOCK_FILE } from './lmdb-file.ts';
+import { LmdbInstall } from './lmdb-install.ts';
 import { journalPath, readJournal } from './lmdb-journal.ts';
 import { commitMove, type MovedTree } from './lmdb-move.ts';
 import { EnvReader } from './lmdb-reader.ts';
@@ -63,8 +61,6 @@ const SHRINK_RETRY_CHECKPOINTS = 100;
 const WAITING_PER_CHECKPOINTED = 4;
 const WAITING_BYTES_MIN = 8 * MIB;
 const SCRUB_STEP_BYTES = 64 * 1024;
-/** An incoming snapshot waits for its files only after this many bytes, or a slow disk would take a sync for each chunk. */
-const UNSETTLED_BYTES_MAX = 8 * MIB;
 /** Windows cannot replace a file that is mapped into memory. */
 const CAN_SHRINK = process.platform !== 'win32';
 
@@ -685,118 +681,4 @@ function closeEnv(states: EnvStates, done: Done): void {
     () => done(null),
     (error: unknown) => done(diskError(error, 'cannot close the state')),
   );
-}
-
-/** The backend takes over the staged directory and its files when the installation ends. */
-interface LmdbInstallEvents {
-  onCommit(name: string, files: VfsFiles): void;
-  onAbort(name: string, files: VfsFiles): void;
-}
-
-/** Stages a received state in a new environment next to the current one. */
-class LmdbInstall implements BackendInstall {
-  readonly #directory: LmdbDirectory;
-  readonly #writer: LmdbWriter;
-  readonly #record: PositionRecord;
-  readonly #events: LmdbInstallEvents;
-  readonly #name: string;
-  readonly #files: VfsFiles;
-  /** The file whose chunks are being received. */
-  #file: { readonly name: string; readonly file: StateFile } | null = null;
-  /** The id of the latest request, whose callback must be suppressed on abort. */
-  #requestId = 0;
-  #isAborted = false;
-  /** The bytes that were appended to files since they were last durable. */
-  #unsettledBytes = 0;
-
-  constructor(
-    directory: LmdbDirectory,
-    writer: LmdbWriter,
-    record: PositionRecord,
-    events: LmdbInstallEvents,
-  ) {
-    this.#directory = directory;
-    this.#writer = writer;
-    this.#record = record;
-    this.#events = events;
-    this.#name = directory.nextName();
-    this.#files = filesIn(this.#path);
-    try {
-      fs.mkdirSync(this.#path, PRIVATE_DIRECTORY);
-    } catch (error) {
-      throw diskError(error, 'cannot stage a state');
-    }
-  }
-
-  write(records: Uint8Array<ArrayBuffer>, done: Done): void {
-    const others = this.#takeFiles(records);
-    const request = { type: 'stage', directory: this.#path, records: others } as const;
-    this.#requestId = this.#writer.request(request, 'cannot stage a state', (error) => {
-      if (error === null && this.#unsettledBytes >= UNSETTLED_BYTES_MAX) this.#settleFiles(done);
-      else done(error);
-    });
-  }
-
-  finish(done: Done): void {
-    const position = encodePosition(this.#record);
-    const request = { type: 'write', directory: this.#path, position } as const;
-    this.#requestId = this.#writer.request(request, 'cannot stage a state', (error) => {
-      if (error === null) this.#settleFiles((failure) => done(failure ?? this.#preparePointer()));
-      else done(error);
-    });
-  }
-
-  commit(): void {
-    this.#events.onCommit(this.#name, this.#files);
-  }
-
-  abort(): void {
-    this.#isAborted = true;
-    this.#writer.forget(this.#requestId);
-    this.#directory.discardPointer(this.#name);
-    this.#events.onAbort(this.#name, this.#files);
-  }
-
-  #settleFiles(done: Done): void {
-    this.#unsettledBytes = 0;
-    this.#files.settle((failure) => {
-      if (this.#isAborted) return;
-      done(failure === null ? null : errorOf(failureOf(failure, this.#path), 'cannot stage a state'));
-    });
-  }
-
-  /** Appends file chunks to their files and returns the remaining entries. The records are sorted by key. */
-  #takeFiles(records: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> {
-    if (!mayHoldFileChunks(records)) return records;
-    const others: [StateKey, Uint8Array][] = [];
-    readRecords(records, (key, value) => {
-      if (value === null) return;
-      if (!key.startsWith(FILES)) return void others.push([key, value]);
-      const name = nameOfChunk(key);
-      if (this.#file?.name !== name) {
-        const file = this.#files.open(name, 0);
-        assert(file !== null, 'opening a new file succeeds');
-        this.#file = { name, file };
-      }
-      this.#file.file.append(value);
-      this.#unsettledBytes += value.length;
-    });
-    const rest = Buffer.from(new ArrayBuffer(others.reduce((sum, entry) => sum + recordBytes(...entry), 0)));
-    let offset = 0;
-    for (const [key, value] of others) offset = writeRecord(rest, offset, key, value);
-    return rest;
-  }
-
-  get #path(): string {
-    return this.#directory.path(this.#name);
-  }
-
-  #preparePointer(): Error | null {
-    try {
-      this.#directory.preparePointer(this.#name);
-      return null;
-    } catch (error) {
-      return diskError(error, 'cannot stage a state');
-    }
-  }
 }
