@@ -4,7 +4,7 @@ import type { RestoreStatus } from '../../api/restore-status.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { assert } from '../../base/assert.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { OLDEST_RELEASE, supports } from '../../common/releases.ts';
+import { OLDEST_RELEASE } from '../../common/releases.ts';
 import type { AccessView } from '../access/access.ts';
 import type { Alarms } from '../cluster/alarms.ts';
 import type { ClockReading, Outage, StateMachine } from '../../common/state-machine.ts';
@@ -12,8 +12,9 @@ import type { StateStorage } from '../../storage/store/store.ts';
 import type { Archived, BackupSchedule } from '../backup/restore.ts';
 import { BulkLoad } from './bulk-load.ts';
 import { ChangeFeed, type ChangeListener } from './change-feed.ts';
-import { decodeCommand, encodeCommand, type Command, type ManagingCommand } from '../commands.ts';
+import { decodeCommand, encodeCommand, type Command } from '../commands.ts';
 import { describeCommand } from './describe.ts';
+import { execute } from './execute.ts';
 import type { HistoryLimits } from '../history/history.ts';
 import { lastingPin } from '../past/lasting-pin.ts';
 import { formerLeaseName } from '../past/old-keys.ts';
@@ -30,7 +31,6 @@ import type { KeyObserver } from '../keys/key-observer.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import type { Lease } from '../leases/leases.ts';
 import { type StateHeader, hashedCounters, loadHeader, saveHeader } from '../saved/state-header.ts';
-import type { BatchCommand } from '../../api/ops.ts';
 import { type KvOptions, defaultKvOptions } from '../options.ts';
 import { createParts, type Parts } from './parts.ts';
 import { StatePrefetch } from './prefetch.ts';
@@ -44,11 +44,10 @@ import type { RedisExecutor } from '../redis/executor.ts';
 import { luaEngine } from '../redis/lua/load.ts';
 import type { PubSubView } from '../redis/pubsub.ts';
 import type { ChosenSettings, SettingValues } from '../../api/settings.ts';
-import { failed, type OpResult, type Reply } from '../../api/replies.ts';
-import { runBatch, type OperationGate, type OperationTimer } from '../txn/batch.ts';
+import type { OpResult, Reply } from '../../api/replies.ts';
+import type { OperationGate, OperationTimer } from '../txn/batch.ts';
 import type { SessionVerdict } from '../sessions/sessions.ts';
 import { type UsageQuery, UsageScan } from '../usage/usage-scan.ts';
-import { withOutcomes } from '../../api/transaction-codec.ts';
 
 /** What can be asked about the keys while the frozen machine applies a log. */
 export type ReplayedState = Pick<
@@ -610,102 +609,11 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   #execute(command: Command, stampMs: number): Reply {
-    if (command.command === 'batch') return this.#batch(command, stampMs);
-    this.#parts.keys.hasNewDeadlines = true;
-    switch (command.command) {
-      case 'register': {
-        const session = this.#parts.sessions.register(stampMs, command.sparedMs, command.user);
-        return session === null ? { status: 'too-many-sessions' } : { status: 'registered', session };
-      }
-      case 'keep-alive': {
-        const isAlive =
-          this.#mayUse(command) && this.#parts.sessions.keepAlive(command.session, stampMs, command.lowest);
-        return { status: isAlive ? 'kept-alive' : 'session-expired' };
-      }
-      case 'end-session':
-        if (this.#mayUse(command)) this.#parts.sessions.end(command.session);
-        return { status: 'ended' };
-      case 'expire':
-        return this.#countAsTimed(() => this.#parts.maintenance.run(command, stampMs));
-      case 'resume':
-        this.#parts.leases.resume(command, stampMs);
-        this.#parts.sessions.resume(stampMs);
-        return { status: 'kept-alive' };
-      case 'note-memory':
-        this.#parts.settings.noteMemory(command.server, command.bytes);
-        return { status: 'noted' };
-      case 'note-token-use':
-        this.#parts.access.noteUse(command.tokens, stampMs);
-        return { status: 'noted' };
-      case 'clock':
-        return this.#countAsTimed(() => this.#setClock(command, stampMs));
-      default:
-        return this.#manage(command, stampMs);
-    }
-  }
-
-  #countAsTimed(execute: () => Reply): Reply {
     const { version } = this;
-    const reply = execute();
-    this.#timedChanges += this.version - version;
+    const reply = execute(this.#parts, this, command, stampMs);
+    if (command.command === 'expire' || command.command === 'clock')
+      this.#timedChanges += this.version - version;
     return reply;
-  }
-
-  #setClock(reading: ClockReading, stampMs: number): Reply {
-    const { clock, redis, expiryMigration, atomicRemoval } = this.#parts;
-    if (clock.epochMs === null && redis.isOn) expiryMigration.begin(stampMs);
-    const offsets = clock.after(reading, this.epochMs, stampMs);
-    const setback = clock.setbackAfter(offsets, reading, stampMs);
-    atomicRemoval.moveClock(offsets, reading.epochMsMax, stampMs, setback);
-    return { status: 'noted' };
-  }
-
-  #manage(command: ManagingCommand, stampMs: number): Reply {
-    // The sender may have lost the permission since the command was authorized.
-    if ((command.access ?? 0) !== this.#parts.access.version) return { status: 'access-changed' };
-    if (command.command !== 'compact') return this.#parts.restore.run(command, stampMs);
-    if (command.version <= this.version + 1) this.#parts.known.compactOnRequest(command.version);
-    if (!this.withheld.isEmpty) this.#parts.sessions.forgetOverdueValues(stampMs);
-    return { status: 'compacted', version: this.oldestVersionIn('main') };
-  }
-
-  /** With authentication enabled, only its owner may use a session. */
-  #mayUse({ session, user = 0 }: { readonly session: number; readonly user?: number }): boolean {
-    return !this.#parts.access.isOn || (user !== 0 && this.#parts.sessions.belongsTo(session, user));
-  }
-
-  #batch(batch: BatchCommand, stampMs: number): Reply {
-    const { session, number, lowest, access, isServer = false, ops } = batch;
-    if (this.isHalfRestored) {
-      // A refusal says that the batch had no effect, which is false for a repeat of one from before the restore.
-      const isRepeat =
-        supports(this.#release, 'replacingRestores') && this.preview(session, number, lowest) === 'repeated';
-      if (!isRepeat) return { status: 'half-restored' };
-    }
-    this.#parts.maintenance.writtenMs = stampMs;
-    if (!this.#mayUse({ session, user: access?.user ?? 0 })) {
-      // A batch sent before there were users can be retried, unless it was already executed: its results have
-      // no known owner.
-      const isUndone = this.preview(session, number, lowest) === 'execute';
-      return { status: access === undefined && isUndone ? 'access-changed' : 'session-expired' };
-    }
-    const { sessions, txn } = this.#parts;
-    const admission = sessions.admit(session, number, lowest, stampMs, isServer);
-    if (admission.verdict === 'repeated') {
-      const { results } = admission;
-      const isDeferred = results.length === 0;
-      return {
-        status: 'ok',
-        results: isDeferred ? ops.map(() => failed('deferred')) : withOutcomes(ops, results),
-      };
-    }
-    if (admission.verdict !== 'execute') return { status: admission.verdict };
-    if (!txn.open(batch, stampMs)) return { status: 'access-changed' };
-    txn.replySpace = isServer ? null : sessions.spaceFor(session, ops.length, stampMs);
-    const results = runBatch(txn, batch, this.gate, this.timer);
-    sessions.record(session, number, results, stampMs, isServer);
-    const neededBytes = txn.replySpace?.neededBytes ?? 0;
-    return neededBytes === 0 ? { status: 'ok', results } : { status: 'ok', results, neededBytes };
   }
 
   #header(): StateHeader {
