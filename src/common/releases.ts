@@ -17,7 +17,7 @@ export const OLDEST_RELEASE = 6;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 11;
+export const DRAFT: number = 12;
 
 /** The release that introduced each feature since `OLDEST_RELEASE`. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -44,6 +44,8 @@ const FEATURES = {
   faithfulReplay: 7,
   /** A change of a quota can require that the quota still has certain limits. */
   conditionalQuotas: 7,
+  /** A plain batch can hold Redis requests, which share their headers. */
+  redisGroups: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

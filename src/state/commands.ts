@@ -1,5 +1,5 @@
 import { packer } from '../base/packer.ts';
-import { RELEASE, supports } from '../common/releases.ts';
+import { OLDEST_RELEASE, RELEASE, supports } from '../common/releases.ts';
 import type { ClockReading, Outage } from '../common/state-machine.ts';
 import { BACKUP_TOPICS, NOTE_CHARS_MAX, type BackupNote } from '../api/backup-notes.ts';
 import { RESTORE_NOTE_BYTES_MAX, RESTORE_STEPS, type RestorePreparation } from '../api/restore-status.ts';
@@ -164,12 +164,12 @@ const BACKUP_ID_BYTES = 16;
 /**
  * Commands other than plain batches are MessagePack arrays of numbers, booleans, byte strings and arrays,
  * with a fixed meaning for each position. Strings are deliberately excluded: decoders disagree about invalid
- * UTF-8, and replicas must not.
+ * UTF-8, and replicas must not. The result is valid at the given cluster version and all later ones.
  */
-export function encodeCommand(command: Command): Uint8Array {
+export function encodeCommand(command: Command, clusterRelease = OLDEST_RELEASE): Uint8Array {
   switch (command.command) {
     case 'batch':
-      return encodePlainBatch(command) ?? encodeBatch(command);
+      return encodePlainBatch(command, clusterRelease) ?? encodeBatch(command);
     case 'register': {
       const { sparedMs, user = 0 } = command;
       if (user !== 0) return packer.pack([CODE.register, sparedMs ?? null, user]);
@@ -284,7 +284,7 @@ function encodeBatch({
  * release.
  */
 export function decodeCommand(bytes: Uint8Array, clusterRelease = RELEASE): Command | null {
-  if (isPlainBatch(bytes)) return decodePlainBatch(bytes);
+  if (isPlainBatch(bytes)) return decodePlainBatch(bytes, clusterRelease);
   let fields: unknown;
   try {
     fields = packer.unpack(bytes);

@@ -22,6 +22,7 @@ export const copyText = (text: string): string => textOf(bytesOf(text));
 /** Below this length, a loop copies text faster than a call into Node.js does. */
 const LOOP_CHARS_MAX = 48;
 const NUMBER_BYTES_MAX = 8;
+export const SIZE_BYTES = 4;
 const sharedBytes = /* @__PURE__ */ Buffer.allocUnsafeSlow(16 * 1024);
 
 /** Writes text without its length. The bytes must have space for it. */
@@ -46,19 +47,28 @@ export function copyBytes(
   else target.set(new Uint8Array(source.buffer, source.byteOffset + start, length), at);
 }
 
-/** Encodes like `encodeNumber` and `encodeText`, into bytes. All writers share their memory, so use one at a time. */
+/** Encodes like `encodeNumber` and `encodeText`, into bytes that grow as needed. */
 export class Writer {
-  #bytes = sharedBytes;
+  #bytes: Buffer;
   #at: number;
 
-  /** Leaves the first `skipped` bytes for the caller to fill. */
-  constructor(skipped = 0) {
+  /** Leaves the first `skipped` bytes for the caller to fill. All writers without their own `bytes` share some, so use one at a time. */
+  constructor(skipped = 0, bytes = sharedBytes) {
+    this.#bytes = bytes;
     this.#at = skipped;
   }
 
-  /** The result is valid until the next writer is used. */
+  /** In shared bytes, the result is valid until the next writer is used. */
   written(): Uint8Array {
-    return new Uint8Array(this.#bytes.buffer, 0, this.#at);
+    return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset, this.#at);
+  }
+
+  /** Writes what `write` does with the item, after its size as a little-endian u32. */
+  sized<T>(write: (writer: Writer, item: T) => void, item: T): void {
+    this.#reserve(SIZE_BYTES);
+    const start = (this.#at += SIZE_BYTES);
+    write(this, item);
+    this.#bytes.writeUInt32LE(this.#at - start, start - SIZE_BYTES);
   }
 
   /** Like `written`, but the result stays valid. */

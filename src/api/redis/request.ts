@@ -83,42 +83,54 @@ export const NO_ORIGIN: RequestOrigin = { user: '', epochMs: 0, isLeader: false 
 
 const FLAG = { resp3: 1, isBlock: 2, isLeader: 4, hasTag: 8 } as const;
 
-/** Consecutive requests nearly always have the same user, and converting the name costs more than the rest of a short request. */
-function rememberingLast(convert: (name: string) => string): (name: string) => string {
-  let [last, converted] = ['', ''];
-  return (name) => {
-    // A slice would keep its whole request in memory.
-    if (name !== last) [last, converted] = [structuredClone(name), convert(name)];
-    return converted;
-  };
+const flagsOf = ({ resp, watched, tag, origin }: RedisRequest): number =>
+  (resp === 3 ? FLAG.resp3 : 0) |
+  (watched === undefined ? 0 : FLAG.isBlock) |
+  (tag === undefined ? 0 : FLAG.hasTag) |
+  (origin?.isLeader === true ? FLAG.isLeader : 0);
+
+/** An encoded request is a header and a body. In the log, consecutive requests can share one header (`state/format/plain-batch.ts`). */
+export interface RequestHeader {
+  readonly flags: number;
+  readonly database: number;
+  readonly origin: RequestOrigin;
 }
 
-const encodeUser = /* @__PURE__ */ rememberingLast(encodeUtf8);
-const decodeUser = /* @__PURE__ */ rememberingLast(decodeUtf8);
+export const haveSameHeader = (a: RedisRequest, b: RedisRequest): boolean =>
+  flagsOf(a) === flagsOf(b) &&
+  a.database === b.database &&
+  a.origin?.user === b.origin?.user &&
+  a.origin?.epochMs === b.origin?.epochMs;
 
-export function encodeRequest({ database, resp, commands, watched, origin, tag }: RedisRequest): Uint8Array {
-  const flags =
-    (resp === 3 ? FLAG.resp3 : 0) |
-    (watched === undefined ? 0 : FLAG.isBlock) |
-    (tag === undefined ? 0 : FLAG.hasTag) |
-    (origin?.isLeader === true ? FLAG.isLeader : 0);
-  const writer = new Writer();
-  writer.number(flags);
-  writer.number(database);
-  writer.text(encodeUser(origin?.user ?? ''));
-  writer.number(origin?.epochMs ?? 0);
+export function writeHeader(writer: Writer, request: RedisRequest): void {
+  const { user, epochMs } = request.origin ?? NO_ORIGIN;
+  writer.number(flagsOf(request));
+  writer.number(request.database);
+  writer.text(encodeUtf8(user));
+  writer.number(epochMs);
+}
+
+export function writeBody(writer: Writer, { commands, watched, tag }: RedisRequest): void {
   writer.number(commands.length);
   for (const args of commands) {
     writer.number(args.length);
     for (const arg of args) writer.text(arg);
   }
-  if (watched !== undefined) writer.number(watched.length);
-  for (const { key, version, existed } of watched ?? []) {
-    writer.text(key);
-    writer.number(version);
-    writer.number(Number(existed));
+  if (watched !== undefined) {
+    writer.number(watched.length);
+    for (const { key, version, existed } of watched) {
+      writer.text(key);
+      writer.number(version);
+      writer.number(Number(existed));
+    }
   }
   if (tag !== undefined) writer.text(tag);
+}
+
+export function encodeRequest(request: RedisRequest): Uint8Array {
+  const writer = new Writer();
+  writeHeader(writer, request);
+  writeBody(writer, request);
   return writer.copy();
 }
 
@@ -130,25 +142,32 @@ const readWatchedKey = (reader: Reader): WatchedKey => ({
   existed: reader.number() === 1,
 });
 
+/** Throws `Malformed`. */
+export function readHeader(reader: Reader): RequestHeader {
+  const flags = reader.number();
+  const database = reader.number();
+  if (database >= DATABASES_MAX) throw new Malformed();
+  const user = decodeUtf8(reader.text());
+  const isLeader = (flags & FLAG.isLeader) !== 0;
+  return { flags, database, origin: { user, epochMs: reader.number(), isLeader } };
+}
+
+/** Reads the rest of the reader's text. Throws `Malformed`. */
+export function readBody(reader: Reader, { flags, database, origin }: RequestHeader): RedisRequest {
+  const commands = reader.list(readTexts);
+  const watched = (flags & FLAG.isBlock) === 0 ? undefined : reader.list(readWatchedKey);
+  const tag = (flags & FLAG.hasTag) === 0 ? undefined : reader.text();
+  if (!reader.isAtEnd || (watched === undefined && commands.length !== 1)) throw new Malformed();
+  const resp = (flags & FLAG.resp3) === 0 ? 2 : 3;
+  const request: RedisRequest = { database, resp, commands, watched, origin };
+  return tag === undefined ? request : { ...request, tag };
+}
+
 /** Returns null if the bytes are malformed. */
 export function decodeRequest(bytes: Uint8Array): RedisRequest | null {
   const reader = new Reader(textOf(bytes));
   try {
-    const flags = reader.number();
-    const database = reader.number();
-    const origin = {
-      user: decodeUser(reader.text()),
-      epochMs: reader.number(),
-      isLeader: (flags & FLAG.isLeader) !== 0,
-    };
-    const commands = reader.list(readTexts);
-    const watched = (flags & FLAG.isBlock) === 0 ? undefined : reader.list(readWatchedKey);
-    const tag = (flags & FLAG.hasTag) === 0 ? undefined : reader.text();
-    if (!reader.isAtEnd || database >= DATABASES_MAX || (watched === undefined && commands.length !== 1))
-      return null;
-    const resp = (flags & FLAG.resp3) === 0 ? 2 : 3;
-    const request: RedisRequest = { database, resp, commands, watched, origin };
-    return tag === undefined ? request : { ...request, tag };
+    return readBody(reader, readHeader(reader));
   } catch (error) {
     if (error instanceof Malformed) return null;
     throw error;

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { limits } from '../../common/limits.ts';
+import { OLDEST_RELEASE, RELEASE } from '../../common/releases.ts';
 import { decodeCommand, encodeCommand } from '../commands.ts';
 import { open, run, set } from '#test/support/state/kv.js';
 import type { BatchCommand, Op } from '../../api/ops.ts';
@@ -52,7 +53,7 @@ const batch: fc.Arbitrary<BatchCommand> = fc
   });
 
 function encode(command: BatchCommand): Buffer {
-  const encoded = encodePlainBatch(command);
+  const encoded = encodePlainBatch(command, RELEASE);
   assert(encoded !== null);
   return Buffer.from(encoded);
 }
@@ -102,16 +103,16 @@ test('a plain batch that is truncated or has trailing bytes is rejected', async 
   const property = fc.property(batch, (command) => {
     const encoded = encode(command);
     for (let length = 1; length < encoded.length; length++) {
-      assert.equal(decodePlainBatch(encoded.subarray(0, length)), null, `cut to ${length} bytes`);
+      assert.equal(decodeCommand(encoded.subarray(0, length)), null, `cut to ${length} bytes`);
     }
-    assert.equal(decodePlainBatch(Buffer.concat([encoded, Buffer.of(0)])), null);
+    assert.equal(decodeCommand(Buffer.concat([encoded, Buffer.of(0)])), null);
   });
   await fc.assert(property, { seed: 2, numRuns: sample(100) });
 });
 
-/** A batch has exactly one encoding, so whatever decodes must encode back to the same bytes. */
+/** A batch of key operations has exactly one encoding, so whatever decodes must encode back to the same bytes. */
 function decodesToItselfOrNothing(bytes: Buffer): boolean {
-  const decoded = decodePlainBatch(bytes);
+  const decoded = decodePlainBatch(bytes, OLDEST_RELEASE);
   if (decoded === null) return false;
   assert(decoded.number >= 1 && decoded.lowest >= 1 && decoded.lowest <= decoded.number);
   for (const op of decoded.ops) {
@@ -190,11 +191,11 @@ test('a batch that is not plain uses the MessagePack encoding, with the same eff
   ];
   for (const op of unusual) {
     const command = one(op);
-    assert.equal(encodePlainBatch(command), null, op.op);
+    assert.equal(encodePlainBatch(command, RELEASE), null, op.op);
     assert.deepEqual(decodeCommand(encodeCommand(command)), command);
   }
-  assert.equal(encodePlainBatch({ ...one(set('k', 'v')), atomic: true }), null);
-  assert.equal(encodePlainBatch({ ...one(set('k', 'v')), fence: { lock: 'l', token: 1 } }), null);
+  assert.equal(encodePlainBatch({ ...one(set('k', 'v')), atomic: true }, RELEASE), null);
+  assert.equal(encodePlainBatch({ ...one(set('k', 'v')), fence: { lock: 'l', token: 1 } }, RELEASE), null);
 
   const plain = open().machine;
   const mixed = open().machine;
@@ -211,8 +212,86 @@ test('an invalid version is never encoded as a different, valid one', () => {
   for (const version of [0.5, NaN, -1, 2 ** 53]) {
     const ops = [{ op: 'delete', key: 'k', version } as const];
     assert.equal(
-      encodePlainBatch({ command: 'batch', session: 1, number: 1, lowest: 1, atomic: false, ops }),
+      encodePlainBatch({ command: 'batch', session: 1, number: 1, lowest: 1, atomic: false, ops }, RELEASE),
       null,
     );
   }
+});
+
+const text = fc.string({ unit: fc.nat(255).map((code) => String.fromCharCode(code)), maxLength: 20 });
+const args = fc.array(fc.oneof(text, fc.constant('v'.repeat(20_000))), { maxLength: 4 });
+const watchedKey = fc.record({ key: text, version: uint, existed: fc.boolean() }, { noNullPrototype: true });
+/** Each field of the header has few values, so that neighbours often differ in none or in one of them. */
+const redisOp: fc.Arbitrary<Op> = fc
+  .tuple(fc.nat(12), args, fc.array(args, { maxLength: 2 }), fc.array(watchedKey, { maxLength: 2 }), text)
+  .map(([variant, single, block, watched, tag]) => ({
+    op: 'redis',
+    request: {
+      database: variant === 0 ? 300 : 0,
+      resp: variant === 1 ? 3 : 2,
+      origin: {
+        user: variant === 2 ? 'zoë' : 'zoe',
+        epochMs: variant === 3 ? 5 : 0,
+        isLeader: variant === 4,
+      },
+      ...(variant === 5 ? { commands: block, watched } : { commands: [single], watched: undefined }),
+      ...(variant === 6 && { tag }),
+    },
+  }));
+const mixedBatch = fc
+  .tuple(
+    batch,
+    fc.array(
+      fc.oneof(
+        { arbitrary: redisOp, weight: 4 },
+        op.map((each) => ({ ...each })),
+      ),
+      { maxLength: 12 },
+    ),
+  )
+  .map(([command, ops]) => ({ ...command, ops }));
+
+test('Redis requests keep their own headers, and need cluster version 7', () => {
+  const property = fc.property(mixedBatch, (command) => {
+    const encoded = encode(command);
+    assert.deepEqual(decodeCommand(encoded), command);
+    assert.deepEqual(
+      decodeCommand(Buffer.from(encodeCommand(command, OLDEST_RELEASE)), OLDEST_RELEASE),
+      command,
+    );
+    const hasRedis = command.ops.some(({ op }) => op === 'redis');
+    assert.equal(decodeCommand(encoded, OLDEST_RELEASE) === null, hasRedis);
+  });
+  fc.assert(property, { seed: 5, numRuns: 200 });
+});
+
+test('damage to a batch of Redis requests gives a batch or a rejection', () => {
+  const property = fc.property(mixedBatch, fc.nat(), fc.nat(255), (command, at, byte) => {
+    const encoded = encode(command);
+    assert.equal(decodeCommand(encoded.subarray(0, at % encoded.length)), null);
+    encoded[1 + (at % Math.min(200, encoded.length - 1))] = byte;
+    assert.equal(decodeCommand(encoded)?.command ?? 'batch', 'batch');
+  });
+  fc.assert(property, { seed: 6, numRuns: 500 });
+});
+
+test('the log encoding of Redis requests does not change', () => {
+  const origin = { user: 'u', epochMs: 0, isLeader: true };
+  const ops = ['a', 'b'].map((key): Op => ({
+    op: 'redis',
+    request: { database: 3, resp: 2, commands: [['INCR', key]], watched: undefined, origin },
+  }));
+  const stored = [
+    ...['c1', '01', '02', '00', '02'],
+    ...['07', '05000000', '04', '03', '0175', '00', '09000000', '01', '02', '04494e4352', '0161'],
+    ...['08', '09000000', '01', '02', '04494e4352', '0162'],
+  ].join('');
+  const command = { ...one(set('k', 'v')), ops };
+  assert.equal(encode(command).toString('hex'), stored);
+  assert.deepEqual(decodeCommand(Buffer.from(stored, 'hex')), command);
+  assert.equal(
+    decodeCommand(Buffer.from('c1010200010809000000010204494e43520162', 'hex')),
+    null,
+    'no header',
+  );
 });

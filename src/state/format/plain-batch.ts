@@ -1,7 +1,7 @@
 /**
  * The encoding of most log entries: a batch of plain key operations, which are `set`, `cas`, `delete` and
- * `append` without unusual options. Encoding one takes 0.4 µs, compared with 2 µs for MessagePack. All other
- * batches are logged as MessagePack; see `commands.ts`.
+ * `append` without unusual options, and from release 7 also of Redis requests. Encoding one takes a fifth of the
+ * time that MessagePack takes. All other batches are logged as MessagePack; see `commands.ts`.
  *
  *     0xc1, or 0xc2             the latter if `isServer`; neither starts a MessagePack array
  *     session     uint
@@ -11,7 +11,7 @@
  *     user        uint          after the operations; user and version are both present or both absent
  *     version     uint          of users and roles, at least 1; nothing follows it
  *
- * Each operation is:
+ * Each key operation is:
  *
  *     kind        u8            see `KIND`
  *     key         uint length (1 to `keyBytesCeiling`), then the bytes
@@ -20,13 +20,31 @@
  *     ttlMs       uint          only for `set` and `cas`
  *     value       uint length, then the bytes; absent for `delete`
  *
+ * Each Redis request (`api/redis/request.ts`) is:
+ *
+ *     kind        u8            `redis`, or `redisNext` if it has the header of the previous request
+ *     header      u32 length, then the bytes; only for `redis`
+ *     body        u32 length, then the bytes
+ *
  * A uint is an integer below 2^53 in LEB128: groups of seven bits, lowest first, with the high bit set in all
- * but the last. It must use as few bytes as possible, so every batch has exactly one encoding.
+ * but the last. It must use as few bytes as possible.
  */
 import { bufferOf } from '../../base/buffer-of.ts';
+import { textOfPart } from '../../base/byte-strings.ts';
 import { limits } from '../../common/limits.ts';
+import { supports } from '../../common/releases.ts';
 import { isUint } from '../../api/fields.ts';
 import type { BatchCommand, Op, When } from '../../api/ops.ts';
+import { Malformed, Reader as TextReader, SIZE_BYTES, Writer } from '../../api/redis/encoding.ts';
+import {
+  haveSameHeader,
+  readBody,
+  readHeader,
+  requestBytes,
+  writeBody,
+  writeHeader,
+} from '../../api/redis/request.ts';
+import type { RedisRequest, RequestHeader } from '../../api/redis/request.ts';
 
 export const PLAIN_BATCH = 0xc1;
 const PLAIN_SERVER_BATCH = 0xc2;
@@ -35,67 +53,95 @@ export const isPlainBatch = (bytes: Uint8Array): boolean =>
   bytes[0] === PLAIN_BATCH || bytes[0] === PLAIN_SERVER_BATCH;
 
 /** These codes are stored in logs, so never reuse one. */
-const KIND = { setAlways: 1, setAbsent: 2, setPresent: 3, cas: 4, delete: 5, append: 6 } as const;
+const KIND = {
+  setAlways: 1,
+  setAbsent: 2,
+  setPresent: 3,
+  cas: 4,
+  delete: 5,
+  append: 6,
+  redis: 7,
+  redisNext: 8,
+} as const;
 
 const kindOfSet = { always: KIND.setAlways, absent: KIND.setAbsent, present: KIND.setPresent } as const;
 
 const UINT_BYTES_MAX = 8;
 /** Includes the two fields that follow the operations. */
 const HEADER_BYTES_MAX = 1 + 6 * UINT_BYTES_MAX;
-/** The maximum size of an operation without its key and value: the kind, two lengths, and the longest set of fields. */
+/** The maximum size of a key operation without its key and value, which also covers the lengths and a usual header of a Redis request. */
 const OP_BYTES_MAX = 1 + 5 * UINT_BYTES_MAX;
-/** The minimum size of an operation: the kind, the key length, one key byte, and one more field. */
-const OP_BYTES_MIN = 4;
 const FLAGS_MAX = 0xffff_ffff;
 
-/** Returns null if the batch is not plain. */
-export function encodePlainBatch(batch: BatchCommand): Uint8Array | null {
+/** Returns null if the batch is not plain at this cluster version. */
+export function encodePlainBatch(batch: BatchCommand, release: number): Uint8Array | null {
   if (batch.atomic || batch.fence !== undefined) return null;
-  let bytesMax = HEADER_BYTES_MAX;
+  let bytes = HEADER_BYTES_MAX + OP_BYTES_MAX * batch.ops.length;
   for (const op of batch.ops) {
-    if (!isPlain(op)) return null;
-    bytesMax += OP_BYTES_MAX + op.key.length + (op.op === 'delete' ? 0 : op.value.length);
+    if (op.op === 'redis' && op.request !== null && supports(release, 'redisGroups'))
+      bytes += requestBytes(op.request);
+    else if (isPlain(op)) bytes += op.key.length + (op.op === 'delete' ? 0 : op.value.length);
+    else return null;
   }
-  const writer = new Writer(bytesMax);
-  writer.byte(batch.isServer === true ? PLAIN_SERVER_BATCH : PLAIN_BATCH);
-  writer.uint(batch.session);
-  writer.uint(batch.number);
-  writer.uint(batch.number - batch.lowest);
-  writer.uint(batch.ops.length);
-  for (const op of batch.ops) if (isPlain(op)) writeOp(writer, op);
+  const writer = new Writer(1, Buffer.allocUnsafe(bytes));
+  writer.number(batch.session);
+  writer.number(batch.number);
+  writer.number(batch.number - batch.lowest);
+  writer.number(batch.ops.length);
+  let previous: RedisRequest | null = null;
+  for (const op of batch.ops) {
+    if (op.op !== 'redis') writeOp(writer, op as PlainOp);
+    else {
+      writeRequest(writer, op.request as RedisRequest, previous);
+      previous = op.request;
+    }
+  }
   if (batch.access !== undefined) {
-    writer.uint(batch.access.user);
-    writer.uint(batch.access.version);
+    writer.number(batch.access.user);
+    writer.number(batch.access.version);
   }
-  return writer.written();
+  const written = writer.written();
+  written[0] = batch.isServer === true ? PLAIN_SERVER_BATCH : PLAIN_BATCH;
+  return written;
 }
 
 /**
- * Decodes bytes that pass `isPlainBatch`, or returns null if they are malformed. The values are views of
+ * Decodes bytes that pass `isPlainBatch`, or returns null if they are malformed at this cluster version. The values are views of
  * the bytes.
  */
-export function decodePlainBatch(bytes: Uint8Array): BatchCommand | null {
-  const reader = new Reader(bytes, 1);
+export function decodePlainBatch(bytes: Uint8Array, release: number): BatchCommand | null {
+  try {
+    return readBatch(new Reader(bytes), release);
+  } catch (error) {
+    if (error instanceof Malformed) return null;
+    throw error;
+  }
+}
+
+function readBatch(reader: Reader, release: number): BatchCommand {
+  const isServer = reader.byte() === PLAIN_SERVER_BATCH;
   const session = reader.uint();
   const number = reader.uint();
-  const back = reader.uint();
-  const count = reader.uint();
-  if (reader.failed || back >= number || count * OP_BYTES_MIN > reader.left) return null;
+  const lowest = number - reader.uint();
+  if (lowest < 1) throw new Malformed();
   const ops: Op[] = [];
-  for (let i = 0; i < count; i++) {
-    const op = readOp(reader);
-    if (op === null || reader.failed) return null;
-    ops.push(op);
+  let header: RequestHeader | null = null;
+  for (let left = reader.uint(); left > 0; left--) {
+    const kind = reader.byte();
+    if (kind !== KIND.redis && kind !== KIND.redisNext) ops.push(readOp(reader, kind));
+    else {
+      if (kind === KIND.redis) header = readHeader(reader.sized());
+      if (header === null || !supports(release, 'redisGroups')) throw new Malformed();
+      ops.push({ op: 'redis', request: readBody(reader.sized(), header) });
+    }
   }
-  const lowest = number - back;
-  const isServer = bytes[0] === PLAIN_SERVER_BATCH;
   const batch: BatchCommand = isServer
     ? { command: 'batch', session, number, lowest, atomic: false, ops, isServer }
     : { command: 'batch', session, number, lowest, atomic: false, ops };
-  if (reader.left === 0) return batch;
+  if (reader.isAtEnd) return batch;
   const access = { user: reader.uint(), version: reader.uint() };
-  const isWhole = !reader.failed && reader.left === 0;
-  return isWhole && access.version > 0 ? { ...batch, access } : null;
+  if (!reader.isAtEnd || access.version === 0) throw new Malformed();
+  return { ...batch, access };
 }
 
 type PlainOp = Extract<Op, { op: 'set' | 'cas' | 'delete' | 'append' }>;
@@ -118,32 +164,42 @@ function isPlain(op: Op): op is PlainOp {
 function writeOp(writer: Writer, op: PlainOp): void {
   switch (op.op) {
     case 'set':
-      writer.byte(kindOfSet[op.when]);
+      writer.number(kindOfSet[op.when]);
       writer.text(op.key);
-      writer.uint(op.flags);
-      writer.uint(op.ttlMs);
-      return writer.bytes(op.value);
+      writer.number(op.flags);
+      writer.number(op.ttlMs);
+      return writeValue(writer, op.value);
     case 'cas':
-      writer.byte(KIND.cas);
+      writer.number(KIND.cas);
       writer.text(op.key);
-      writer.uint(op.version);
-      writer.uint(op.flags);
-      writer.uint(op.ttlMs);
-      return writer.bytes(op.value);
+      writer.number(op.version);
+      writer.number(op.flags);
+      writer.number(op.ttlMs);
+      return writeValue(writer, op.value);
     case 'delete':
-      writer.byte(KIND.delete);
+      writer.number(KIND.delete);
       writer.text(op.key);
-      return writer.uint(op.version);
+      return writer.number(op.version);
     case 'append':
-      writer.byte(KIND.append);
+      writer.number(KIND.append);
       writer.text(op.key);
-      return writer.bytes(op.value);
+      return writeValue(writer, op.value);
   }
 }
 
-/** Returns null for an unknown kind. The result is meaningless if the reader has failed. */
-function readOp(reader: Reader): Op | null {
-  const kind = reader.byte();
+function writeValue(writer: Writer, value: Uint8Array): void {
+  writer.number(value.length);
+  writer.bytes(value, 0, value.length);
+}
+
+function writeRequest(writer: Writer, request: RedisRequest, previous: RedisRequest | null): void {
+  const isNext = previous !== null && haveSameHeader(request, previous);
+  writer.number(isNext ? KIND.redisNext : KIND.redis);
+  if (!isNext) writer.sized(writeHeader, request);
+  writer.sized(writeBody, request);
+}
+
+function readOp(reader: Reader, kind: number): Op {
   const key = reader.key();
   switch (kind) {
     case KIND.setAlways:
@@ -163,7 +219,7 @@ function readOp(reader: Reader): Op | null {
     case KIND.append:
       return { op: 'append', key, value: reader.bytes(), when: 'always' };
     default:
-      return null;
+      throw new Malformed();
   }
 }
 
@@ -173,67 +229,21 @@ function readSet(reader: Reader, key: string, when: When): Op {
   return { op: 'set', key, value: reader.bytes(), flags, ttlMs, when };
 }
 
-class Writer {
+/** Reads fields in sequence. Throws `Malformed` for an invalid one. */
+class Reader {
   readonly #bytes: Buffer;
   #at = 0;
 
-  /** The caller must not write more than `bytesMax` bytes. */
-  constructor(bytesMax: number) {
-    this.#bytes = Buffer.allocUnsafe(bytesMax);
-  }
-
-  written(): Uint8Array {
-    return this.#bytes.subarray(0, this.#at);
-  }
-
-  byte(byte: number): void {
-    this.#bytes[this.#at++] = byte;
-  }
-
-  uint(value: number): void {
-    let rest = value;
-    while (rest >= 0x80) {
-      this.#bytes[this.#at++] = (rest % 0x80) | 0x80;
-      rest = Math.floor(rest / 0x80);
-    }
-    this.#bytes[this.#at++] = rest;
-  }
-
-  /** Writes a length-prefixed string with one byte per character. */
-  text(text: string): void {
-    const { length } = text;
-    this.uint(length);
-    for (let i = 0; i < length; i++) this.#bytes[this.#at + i] = text.charCodeAt(i);
-    this.#at += length;
-  }
-
-  bytes(bytes: Uint8Array): void {
-    this.uint(bytes.length);
-    this.#bytes.set(bytes, this.#at);
-    this.#at += bytes.length;
-  }
-}
-
-/** Reads fields in sequence. An invalid field sets `failed` instead of throwing. */
-class Reader {
-  readonly #bytes: Buffer;
-  #at: number;
-  failed = false;
-
-  constructor(bytes: Uint8Array, at: number) {
+  constructor(bytes: Uint8Array) {
     this.#bytes = bufferOf(bytes);
-    this.#at = at;
   }
 
-  /** The number of unread bytes. */
-  get left(): number {
-    return this.#bytes.length - this.#at;
+  get isAtEnd(): boolean {
+    return this.#at === this.#bytes.length;
   }
 
   byte(): number {
-    if (this.#at < this.#bytes.length) return this.#bytes[this.#at++] ?? 0;
-    this.failed = true;
-    return 0;
+    return this.#bytes[this.#skip(1)] as number;
   }
 
   uint(): number {
@@ -250,21 +260,19 @@ class Reader {
       if (byte === 0 || value > Number.MAX_SAFE_INTEGER) break;
       return value;
     }
-    this.failed = true;
-    return 0;
+    throw new Malformed();
   }
 
   flags(): number {
     const flags = this.uint();
-    if (flags > FLAGS_MAX) this.failed = true;
+    if (flags > FLAGS_MAX) throw new Malformed();
     return flags;
   }
 
   key(): string {
     const length = this.uint();
-    if (length === 0 || length > limits.keyBytesCeiling) this.failed = true;
-    const start = this.#skip(length);
-    return this.#bytes.toString('latin1', start, this.#at);
+    if (length === 0 || length > limits.keyBytesCeiling) throw new Malformed();
+    return this.#text(length);
   }
 
   bytes(): Uint8Array {
@@ -272,11 +280,20 @@ class Reader {
     return this.#bytes.subarray(start, this.#at);
   }
 
-  /** Skips `length` bytes and returns their start offset. Fails without skipping if there are too few. */
+  /** Reads what `Writer.sized` has written. Each part gets its own string, because an argument that is kept keeps that in memory. */
+  sized(): TextReader {
+    return new TextReader(this.#text(this.#bytes.readUInt32LE(this.#skip(SIZE_BYTES))));
+  }
+
+  #text(length: number): string {
+    const start = this.#skip(length);
+    return textOfPart(this.#bytes, start, this.#at);
+  }
+
+  /** Skips `length` bytes and returns their start offset. */
   #skip(length: number): number {
     const start = this.#at;
-    if (this.failed || length > this.left) this.failed = true;
-    else this.#at += length;
+    if ((this.#at += length) > this.#bytes.length) throw new Malformed();
     return start;
   }
 }

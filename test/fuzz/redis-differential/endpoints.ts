@@ -261,7 +261,7 @@ export class MachineEndpoint implements Endpoint {
       atomic: false,
       ops,
     } as const;
-    const reply = machine.apply(encodeCommand(batch), stampMs);
+    const reply = machine.apply(encodeCommand(batch, machine.release), stampMs);
     assert(reply.status === 'ok', reply.status);
     return textOf(reply.results[0]?.value ?? new Uint8Array());
   }

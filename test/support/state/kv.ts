@@ -44,7 +44,7 @@ export function open(
 }
 
 export const run = (machine: KvStateMachine, command: Command, stampMs: number): Reply =>
-  machine.apply(encodeCommand(command), stampMs);
+  machine.apply(encodeCommand(command, machine.release), stampMs);
 
 /** Applies the expire command that a leader would propose at this time. */
 export const expire = (machine: KvStateMachine, stampMs: number): Reply =>

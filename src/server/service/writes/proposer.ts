@@ -42,21 +42,23 @@ export class Proposer {
 
   /** Names the principal in Redis requests and in new leases, whatever the client has sent. */
   signed(ops: readonly Op[], principal: Principal): readonly Op[] {
-    const named = ops.some(isRedis) ? ops.map((op) => this.withOrigin(op, principal)) : ops;
-    return withOwner(named, principal);
+    return withOwner(ops.some(isRedis) ? this.withOrigin(ops, principal) : ops, principal);
   }
 
   /** A batch of the server's session has one user, the server, so a Redis request names its own. */
-  withOrigin(op: Op, principal: Principal): Op {
-    if (op.op !== 'redis' || op.request === null) return op;
-    const { database, resp, commands, watched } = op.request;
+  withOrigin(ops: readonly Op[], principal: Principal): Op[] {
     const { quotas, redis } = this.#parts.machine;
-    // Rate quotas need to learn which keys a script uses.
-    if (quotas.limitsRates && usesScripts(op.request)) redis.reportAccesses();
-    // Clients of other protocols encode their own requests, and must not pose as a Redis client.
-    const tag = principal.protocol === 'redis' ? op.request.tag : undefined;
     const origin = this.#parts.originOf(principal);
-    return { op: 'redis', request: { database, resp, commands, watched, origin, tag } };
+    // Clients of other protocols encode their own requests, and must not pose as a Redis client.
+    const hasTags = principal.protocol === 'redis';
+    return ops.map((op) => {
+      if (op.op !== 'redis' || op.request === null) return op;
+      const { database, resp, commands, watched, tag } = op.request;
+      // Rate quotas need to learn which keys a script uses.
+      if (quotas.limitsRates && usesScripts(op.request)) redis.reportAccesses();
+      const request = { database, resp, commands, watched, origin, tag: hasTags ? tag : undefined };
+      return { op: 'redis', request };
+    });
   }
 
   /** Every write of every client is encoded and proposed here. */
@@ -74,7 +76,7 @@ export class Proposer {
           : outcome,
       );
     const bytes = this.runOn(command.command === 'batch' ? command.ops : [], () =>
-      encodeCommand(forLog(command)),
+      encodeCommand(forLog(command), this.#parts.machine.release),
     );
     this.#parts.replica.propose(bytes, deadlineMs, answer, beganMs, sender);
   }

@@ -179,9 +179,7 @@ export class SessionlessWrites {
     const { ops, principal } = call;
     const isStale = (op: Op): boolean =>
       op.op === 'redis' && op.request !== null && op.request.origin?.user !== principal.user;
-    return ops.some(isStale)
-      ? { ...call, ops: ops.map((op) => this.#parts.proposer.withOrigin(op, principal)) }
-      : call;
+    return ops.some(isStale) ? { ...call, ops: this.#parts.proposer.withOrigin(ops, principal) } : call;
   }
 
   /** Queues an admitted write for the next batch. */

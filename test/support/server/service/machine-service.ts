@@ -98,7 +98,7 @@ export class MachineService extends TestService {
       ops,
       ...(fence !== undefined && { fence }),
     } as const;
-    const reply = this.machine.apply(encodeCommand(batch), this.stampMs);
+    const reply = this.machine.apply(encodeCommand(batch, this.machine.release), this.stampMs);
     assert(reply.status === 'ok', `the batch is executed: ${reply.status}`);
     done({ ok: true, results: reply.results, stampMs: this.stampMs });
   }
