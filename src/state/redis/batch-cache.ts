@@ -15,7 +15,7 @@ import { KnownSlots } from './known-slots.ts';
 
 export class BatchCache implements RedisScope {
   readonly #pages: PageStore;
-  #slots = new KnownSlots<Slot>();
+  #slots = new KnownSlots();
   #isRunning = false;
   #matchesStore = true;
 
@@ -33,7 +33,7 @@ export class BatchCache implements RedisScope {
   }
 
   /** Lends the decoded keys to the current request. With `startsEmpty`, it gets none from earlier requests. */
-  begin(startsEmpty: boolean): KnownSlots<Slot> {
+  begin(startsEmpty: boolean): KnownSlots {
     assert(this.#isRunning, 'a Redis request of the log runs inside BatchCache.run');
     if (startsEmpty) this.discard();
     this.#matchesStore = false;
@@ -45,11 +45,6 @@ export class BatchCache implements RedisScope {
     for (const { type, value } of changed) if (type !== null && typeof value === 'object') value.writePages();
     // FLUSHDB and FLUSHALL remove keys without updating all their slots.
     this.#matchesStore = !hasFlushed;
-  }
-
-  /** Drops a key that is written without its slot. */
-  invalidate(database: number, key: string): void {
-    this.#slots.delete(database, key);
   }
 
   /** Call this before and after changing a collection outside a request. */

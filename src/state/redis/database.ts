@@ -80,7 +80,7 @@ export class Database {
   isInReadOnlyScript = false;
   /** True for the writes of a live import, whose keys stay until the source deletes them. */
   isImport = false;
-  readonly #known: KnownSlots<Slot>;
+  readonly #known: KnownSlots;
   #flushed: Set<string> | null = null;
   #prng: Prng | undefined;
   /** Null until the request scans or counts keys. */
@@ -92,7 +92,7 @@ export class Database {
   #dropped: Set<Slot> | null = null;
   #accessed: Record<'read' | 'write', Set<string>> | null = null;
 
-  constructor(context: Context, index: number, resp: RespVersion, known = new KnownSlots<Slot>()) {
+  constructor(context: Context, index: number, resp: RespVersion, known = new KnownSlots()) {
     this.#known = known;
     this.context = context;
     this.work = context.work;
@@ -489,7 +489,7 @@ export class Database {
       const stored = this.prefix + key;
       const record = this.isFlushed(stored) ? undefined : this.context.record(stored);
       slot = slotOf(stored, record, this.context.offsets);
-      this.#known.set(this.index, key, slot);
+      this.#known.set(this.index, key, slot, this);
     }
     const recordBytes =
       slot.record === undefined ? 0 : MEMORY.key + Math.min(slot.record.length, READ_BYTES_MAX);

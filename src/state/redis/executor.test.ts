@@ -164,7 +164,7 @@ test('the requests of a batch see neither the changes of a failed one nor what a
   }
 });
 
-test('a plain SET has the same reply and effect as one in a MULTI block', async () => {
+test('a single SET has the same reply and effect as one in a MULTI block', async () => {
   const key = fc.constantFrom('a', 'b', 'k'.repeat(8_193), 'k'.repeat(8_194));
   const value = fc.constantFrom('', 'x', 'x'.repeat(2_000), 'x'.repeat(2_001));
   const expiry = fc.tuple(

@@ -1,7 +1,6 @@
 /** Runs Redis requests: those in the log on the transaction, and read-only ones on the current state. */
 import type { Flush } from '../../api/redis/flushes.ts';
 import { bytesOf } from '../../base/byte-strings.ts';
-import { limits } from '../../common/limits.ts';
 import type { StateStorage } from '../../storage/store/store.ts';
 import type { AccessView } from '../access/access.ts';
 import type { Permissions } from '../access/permissions.ts';
@@ -26,7 +25,6 @@ import {
 import { SHARED_OWNER } from '../../api/ops.ts';
 import { failed, type ExceededLimit, type OpResult } from '../../api/replies.ts';
 import type { Settings } from '../cluster/settings.ts';
-import { put } from '../txn/run-op.ts';
 import type { Txn } from '../txn/txn.ts';
 import { Aborted, LimitExceeded, TooManyChanges } from './aborted.ts';
 import { NO_SUCH_DATABASE } from './arguments.ts';
@@ -36,7 +34,6 @@ import { Collection } from './collection.ts';
 import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
 import { isKeepCommand, keepScript, type KeepCommand } from './commands/scripts.ts';
-import { costOfPlainSet, plainSetTtlMs } from './commands/strings.ts';
 import { KEEP_CURSORS, type StoredCursorsView } from './cursors/stored.ts';
 import type { Context, Selection } from './context.ts';
 import { Database } from './database.ts';
@@ -57,7 +54,6 @@ import {
   type RespVersion,
 } from '../../api/redis/reply.ts';
 import {
-  databasePrefix,
   DEFAULT_DATABASES,
   NO_ORIGIN,
   REDIS_PREFIX,
@@ -81,16 +77,11 @@ const OK_BYTES = /* @__PURE__ */ bytesOf(/* @__PURE__ */ encodeReply(OK, 2));
 const ZERO_BYTES = /* @__PURE__ */ bytesOf(/* @__PURE__ */ encodeReply(0, 2));
 const ONE_BYTES = /* @__PURE__ */ bytesOf(/* @__PURE__ */ encodeReply(1, 2));
 
-const DONE: OpResult = { status: 'ok', version: 0, value: OK_BYTES, flags: 0 };
-
 const DAMAGED = 'ERR internal error: a collection is damaged, so the request was not executed';
 const INTERNAL_ERROR = "ERR internal error: the request was not executed; see the server's log";
 
 /** Encoding more keys than this can take long enough to need heartbeats. */
 const PULSED_KEYS_MIN = 64;
-
-/** The memory account of a request always has space for a SET of a value up to this share of its limit. */
-const PUT_SHARE_MAX = 1 / 8;
 
 const STOPPED = /* @__PURE__ */ new Aborted('ERR the request was stopped');
 
@@ -187,8 +178,6 @@ export class RedisExecutor {
     const permissions = access.isOn ? access.permissionsOf(origin.user) : null;
     const hasShortcuts = txn.options.hasRedisShortcuts;
     work.begin(this.#parts.settings.values, commands);
-    const direct = hasShortcuts && !liveImport.isActive ? this.#runAsPut(request, permissions) : null;
-    if (direct !== null) return direct;
     // The start and the end of an import change keys without their slots. It can neither split nor skip the writes of its source.
     const imports = isImport(request);
     const seed = work.seed(txn.stampMs, keys.version);
@@ -393,53 +382,16 @@ export class RedisExecutor {
     this.#parts.leases.get(lease)?.owner === SHARED_OWNER ? this.#parts.leases.membersOf(lease) : [];
   /** The storage may overwrite the record in place, because a slot drops it when the key is written. */
   readonly #current: Context['record'] = (key) => {
-    const record = this.#parts.txn.removeIfExpired(key, true);
-    this.#hideExpiredFields(record);
+    const { txn, fieldRemoval } = this.#parts;
+    const record = txn.removeIfExpired(key, true);
+    // A field that this request does not see must stay hidden from later reads.
+    if (record !== undefined && fieldRemoval.isDue(record, txn.stampMs)) txn.hideExpired();
     return record;
   };
   readonly #scanCurrent: Context['scan'] = (range, onHidden) => {
     this.#parts.txn.hideExpired();
     return this.#scanVisible(range, onHidden);
   };
-
-  /** A field that this request does not see must stay hidden from later reads. This changes the state, so every path must do it. */
-  #hideExpiredFields(record: Uint8Array | undefined): void {
-    const { txn, fieldRemoval } = this.#parts;
-    if (record !== undefined && fieldRemoval.isDue(record, txn.stampMs)) txn.hideExpired();
-  }
-
-  /**
-   * The fast path: runs a plain SET as the store's own put, which saves a fifth of its cost.
-   * Returns null for other requests, and if this one would be refused or cause a notification.
-   */
-  #runAsPut({ database, commands, watched }: RedisRequest, permissions: Permissions | null): OpResult | null {
-    const { txn, state } = this.#parts;
-    const args = commands[0] ?? [];
-    const ttlMs = watched === undefined && state.onEvent === null ? plainSetTtlMs(args) : null;
-    if (ttlMs === null || database >= this.#work.settings.redisDatabases) return null;
-    const [name, text] = [args[1] as string, args[2] as string];
-    const key = databasePrefix(database) + name;
-    const fits =
-      key.length <= limits.keyBytesCeiling &&
-      Math.max(name.length, text.length) <= txn.options.valueBytesMax &&
-      text.length <= PUT_SHARE_MAX * this.#work.settings.redisRequestMemoryBytesMax;
-    const isAllowed =
-      permissions?.usesAllKeys !== false ||
-      (permissions.mayUse('write', key) && permissions.mayUse('read', key));
-    if (!fits || !isAllowed) return null;
-    const work = this.#work;
-    if (!txn.fitsReply(OK_BYTES.length)) return failed('deferred');
-    txn.beginUnbudgetedPut(key);
-    const old = txn.get(key);
-    if (old !== undefined) work.earnKey();
-    this.#hideExpiredFields(old);
-    // Every budget covers this charge.
-    work.charge(costOfPlainSet(args));
-    work.end();
-    this.#parts.cache.invalidate(database, name);
-    put(txn, key, { value: new Writer().chars(text).written(), flags: 0, ttlMs });
-    return txn.commit(DONE);
-  }
 
   /** A hidden field counts as a change, because it may have expired since the key was watched. */
   #hasChanged({ key, version, existed }: WatchedKey, recordOf: Context['record']): boolean {

@@ -355,7 +355,7 @@ test('the work of a read does not grow with the expired fields that wait for rem
   }
 });
 
-test('a plain SET over a hash with an expired field leaves the same state on the fast path', () => {
+test('a SET over a hash with an expired field leaves the same state with and without caches', () => {
   const [fast, general] = [new Redis(), new Redis({ hasRedisShortcuts: false })].map((redis) => {
     redis.block(['hset h a 1 b 2', 'hpexpire h 10 FIELDS 1 a']);
     redis.nowMs += 20;

@@ -23,7 +23,7 @@ interface ScannedDatabase {
 /** Scans and counts the keys of a request's selected database: the stored ones, merged with the request's own changes. */
 export class KeyScanner {
   readonly #db: ScannedDatabase;
-  readonly #known: KnownSlots<Slot>;
+  readonly #known: KnownSlots;
   /**
    * The sizes of the databases that the request has asked for, and the keys that it may have created. Both are kept up to date from their
    * first use, so that a loop of DBSIZE or SCAN does not examine all slots each time.
@@ -33,7 +33,7 @@ export class KeyScanner {
   /** For each prefix that has been scanned, the highest key that has earned work. */
   readonly #scannedThrough = new Map<string, string>();
 
-  constructor(db: ScannedDatabase, known: KnownSlots<Slot>) {
+  constructor(db: ScannedDatabase, known: KnownSlots) {
     this.#db = db;
     this.#known = known;
   }

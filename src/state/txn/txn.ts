@@ -207,14 +207,6 @@ export class Txn {
     return true;
   }
 
-  /** Like `beginSingle` for a put that has a budget of its own, and so is neither deferred nor charged here. */
-  beginUnbudgetedPut(key: string): void {
-    this.#readRecord = this.#keys.current(key, this.stampMs, this.#keys.stored(key, true));
-    this.#readKey = key;
-    this.#mode = 'steps';
-    this.recordOptions = this.#singleRecordOptions;
-  }
-
   /** The key's record; undefined if there is none. */
   get(key: string): Uint8Array | undefined {
     const write = this.#writes.length === 0 ? undefined : this.#lastWrites().get(key);

@@ -23,7 +23,7 @@ import {
 } from '../../../api/redis/numbers.ts';
 import { map, OK, type Reply } from '../../../api/redis/reply.ts';
 import { expireAt, expiryTime, persist } from './keys.ts';
-import { COST, costOfBytes } from '../work.ts';
+import { COST } from '../work.ts';
 import { PagedString, type StringView } from '../paged-string.ts';
 import { xxh3 } from '../xxh3.ts';
 import { bytesOf } from '../../../base/byte-strings.ts';
@@ -205,24 +205,6 @@ function delex(db: Database, args: Args): Reply {
     if (!holds(db, key, option(condition), operand)) return 0;
   }
   return Number(db.delete(key, 'del'));
-}
-
-const SECONDS_OR_MS = /^[1-9]\d{0,8}$/;
-
-/** For a SET that is an ordinary put, returns its TTL in milliseconds, or 0 if it has none. Null for all other commands. */
-export function plainSetTtlMs(args: readonly string[]): number | null {
-  if (args[0] !== 'SET' && args[0] !== 'set') return null;
-  if (args.length === 3) return 0;
-  if (args.length !== 5 || !SECONDS_OR_MS.test(args[4] as string)) return null;
-  const unit = option(args[3]);
-  return unit === 'ex' ? 1_000 * Number(args[4]) : unit === 'px' ? Number(args[4]) : null;
-}
-
-/** What running a plain SET as a command is charged. */
-export function costOfPlainSet(args: readonly string[]): number {
-  let cost = COST.command + args.length + COST.key + COST.changedKey;
-  for (const { length } of args) cost += costOfBytes(length);
-  return cost + costOfBytes((args[2] as string).length);
 }
 
 function getdel(db: Database, [, key]: Args): Reply {
