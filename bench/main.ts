@@ -2,10 +2,11 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { Command, InvalidArgumentError } from 'commander';
+import { Command } from 'commander';
 import { compareBuilds } from './builds.ts';
 import { systemNames } from './load/job.ts';
 import { describeMachine, machineText } from './machine.ts';
+import { positive, words } from './options.ts';
 import { htmlReport } from './report/html.ts';
 import type { Report } from './report/report.ts';
 import { failuresOf, jsonReport, markdownReport, textReport } from './report/report.ts';
@@ -42,13 +43,6 @@ interface Options {
   readonly markdown?: string;
   readonly html?: string;
 }
-
-function positive(text: string): number {
-  const number = Number(text);
-  if (!(number > 0)) throw new InvalidArgumentError('must be a number above 0.');
-  return number;
-}
-const words = (text: string): string[] => text.split(',').filter((word) => word !== '');
 
 function readOptions(): Options {
   return new Command('npm run bench --')

@@ -1,12 +1,13 @@
-// `npm run bench`: benchmarks this checkout against other stores. `npm run bench -- --help` lists the options.
+// `npm run bench` and `npm run bench:commands`: builds this checkout, and runs a program of dist/bench. `--help` lists its options.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { build, install } from './build.mjs';
 
 install();
 build();
-const main = join(import.meta.dirname, '..', 'dist', 'bench', 'main.js');
-const child = spawn(process.execPath, ['--enable-source-maps', main, ...process.argv.slice(2)], {
+const [program, ...args] = process.argv.slice(2);
+const main = join(import.meta.dirname, '..', 'dist', 'bench', program);
+const child = spawn(process.execPath, ['--enable-source-maps', main, ...args], {
   stdio: 'inherit',
 });
 // The terminal also sends Ctrl-C to the benchmark, which stops its own servers.
