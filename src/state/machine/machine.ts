@@ -43,6 +43,7 @@ import { recoverState } from './recovery.ts';
 import type { RedisExecutor } from '../redis/executor.ts';
 import { luaEngine } from '../redis/lua/load.ts';
 import type { PubSubView } from '../redis/pubsub.ts';
+import { backlogsOf, type Backlogs } from '../redis/stream-backlog.ts';
 import type { ChosenSettings, SettingValues } from '../../api/settings.ts';
 import type { OpResult, Reply } from '../../api/replies.ts';
 import type { OperationGate, OperationTimer } from '../txn/batch.ts';
@@ -226,6 +227,12 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** See `BulkLoad`. Like `recover`, this is not a command. */
   beginLoad(user: string): BulkLoad {
     return new BulkLoad(this.#parts, user);
+  }
+
+  /** The key of the store must be a visible stream. */
+  backlogsOf(key: string): Backlogs {
+    const { redis, keys } = this.#parts;
+    return backlogsOf(redis.pages, keys.visible(key) as Uint8Array);
   }
 
   /** Direct access to the storage and the caches, only for tests. */

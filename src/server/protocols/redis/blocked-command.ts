@@ -50,7 +50,7 @@ export class BlockedCommand implements Waiter {
     this.principal = principal;
     this.keys = keys;
     this.type = type;
-    this.group = groupOf && { database, name: groupOf(args) };
+    this.group = groupOf?.(args);
     this.needsKey = this.group !== undefined;
     this.destination = movesElement ? databasePrefix(database) + (args[2] as string) : undefined;
     this.arrivedMs = arrivedMs;

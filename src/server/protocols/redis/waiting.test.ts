@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { limits } from '../../../common/limits.ts';
 import { RedisExecutor } from '../../../state/redis/executor.ts';
+import { Stream } from '../../../state/redis/stream.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import {
   CLOSED,
@@ -228,6 +229,38 @@ test('an entry wakes one blocked consumer of each group, and no entry is left be
     assert.match((await consumers[at]?.next()) ?? '', new RegExp(`${id}-0`));
   await redis.expect(['XGROUP DESTROY s g', ':1']);
   for (const consumer of consumers.slice(4)) assert.match(await consumer.next(), /^-NOGROUP/);
+});
+
+test('the blocked consumers of many groups cost a few lookups each', async (t) => {
+  const stage = await redisStage(t);
+  const redis = await stage.open();
+  const groups = Array.from({ length: 24 }, (_, at) => `g${at}`);
+  for (const group of groups) await redis.expect([`XGROUP CREATE s ${group} $ MKSTREAM`, '+OK']);
+  const consumers = await block(
+    stage,
+    ...groups.map((name) => `XREADGROUP GROUP ${name} c BLOCK 0 STREAMS s >`),
+  );
+  const [lists, lookups] = [
+    t.mock.method(Stream.prototype, 'groups'),
+    t.mock.method(Stream.prototype, 'group'),
+  ];
+
+  // This changes the stream, but gives no group an entry.
+  await redis.expect(['XGROUP CREATECONSUMER s g0 other', ':1']);
+  for (const _ of groups) await redis.expect(['XLEN s', ':0']);
+  await redis.expect(['XADD s 1-0 f v', '$3 1-0']);
+  for (const consumer of consumers) assert.match(await consumer.next(), /1-0/);
+  assert.equal(lists.mock.callCount(), 0);
+  assert(lookups.mock.callCount() < 8 * groups.length, `${lookups.mock.callCount()} lookups`);
+});
+
+test('a blocked consumer gets an old entry after its group has been moved back', async (t) => {
+  const stage = await redisStage(t);
+  const redis = await stage.open();
+  await redis.expect(['XADD s 1-0 f v', '$3 1-0'], ['XGROUP CREATE s g $', '+OK']);
+  const [consumer] = await block(stage, 'XREADGROUP GROUP g c BLOCK 0 STREAMS s >');
+  await redis.expect(['XGROUP CREATE s h $', '+OK'], ['XLEN s', ':1'], ['XGROUP SETID s g 0', '+OK']);
+  assert.match((await consumer?.next()) ?? '', /1-0/);
 });
 
 test('messages and counts cover all servers', async (t) => {

@@ -1,11 +1,11 @@
 import type { KvraftError } from '../../../common/errors.ts';
 import type { CollectionType } from '../../../state/format/records.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
+import type { Backlogs } from '../../../state/redis/stream-backlog.ts';
 import { namedKeys } from '../../../state/redis/table.ts';
 import type { Principal } from '../access/principal.ts';
 import type { WriteOp } from '../requests.ts';
 import type { WatchHub, Watcher } from '../watch/hub.ts';
-import { backlogOf, type ConsumerGroup } from './stream-backlog.ts';
 
 const NO_KEYS: readonly string[] = [];
 
@@ -20,7 +20,7 @@ export interface Waiter {
   /** True if the command fails when its key is deleted, instead of waiting for a new one. */
   readonly needsKey: boolean;
   /** The group of a consumer. Each entry of a stream goes to only one consumer of a group. */
-  readonly group?: ConsumerGroup | undefined;
+  readonly group?: string | undefined;
   /**
    * Executes the command again. The caller must then call `wait` or `remove`, but not within this call. An early attempt
    * does not know what its key will hold, so it must continue to wait if it finds another type.
@@ -119,12 +119,12 @@ export class Waiters {
     let found: 'taking' | 'waiting' | null = null;
     for (const { key } of namedKeys(request, this.#hub.machine.settings.redisDatabases)) {
       for (const source of this.#sources.get(key)?.keys() ?? NO_KEYS) {
-        const movers = this.#queues.get(source)?.waiters;
+        const movers = this.#queues.get(source);
         if (movers !== undefined && this.#serve(source, movers)) found = 'taking';
       }
-      const waiters = this.#queues.get(key)?.waiters;
-      if (waiters === undefined) continue;
-      if (this.#serve(key, waiters)) found = 'taking';
+      const queue = this.#queues.get(key);
+      if (queue === undefined) continue;
+      if (this.#serve(key, queue)) found = 'taking';
       else found ??= 'waiting';
     }
     return found;
@@ -171,7 +171,7 @@ export class Waiters {
   }
 
   /** Returns true if a waiter's attempt to take an element is in flight. */
-  readonly #serve = (key: string, waiters: ReadonlySet<Waiter>): boolean => {
+  readonly #serve = (key: string, queue: KeyQueue): boolean => {
     const { redis, restoreStage, restoredVersion } = this.#hub.machine;
     // The end of the restore runs every queue.
     if (restoreStage === 'partial') return false;
@@ -179,17 +179,19 @@ export class Waiters {
     // Reading a stream takes nothing from its other readers.
     let left = found?.type === 'stream' ? Infinity : (found?.length ?? 0);
     const available = left;
-    const backlogs = new Map<string, number>();
-    for (const waiter of waiters) {
+    const version = Math.max(found?.version ?? 0, restoredVersion);
+    const backlogOf = queue.backlogsAt(version);
+    const takers = new Map<string, number>();
+    for (const waiter of queue.waiters) {
       const triedAt = this.#triedAt.get(waiter) ?? null;
       const isUsable = found?.type === waiter.type;
       if (isUsable ? left <= 0 : !waiter.needsKey) continue;
-      if (isUsable && triedAt !== null && Math.max(found.version, restoredVersion) <= triedAt) continue;
+      if (isUsable && triedAt !== null && version <= triedAt) continue;
       const { group } = waiter;
       if (isUsable && group !== undefined) {
-        const backlog = backlogs.get(group.name) ?? backlogOf(this.#hub.machine, key, group);
-        backlogs.set(group.name, backlog - 1);
-        if (backlog <= 0) continue;
+        const ahead = takers.get(group) ?? 0;
+        if (ahead >= backlogOf(group)) continue;
+        takers.set(group, ahead + 1);
       }
       if (isUsable) left--;
       if (triedAt !== null) this.#retry(waiter, false);
@@ -205,9 +207,12 @@ class KeyQueue implements Watcher {
   readonly waiters = new Set<Waiter>();
   next = 0;
   readonly #hub: WatchHub;
-  readonly #serve: (key: string, waiters: ReadonlySet<Waiter>) => void;
+  readonly #serve: (key: string, queue: KeyQueue) => void;
+  /** The backlog of each group, at one version of the stream. */
+  readonly #backlogs = new Map<string, number>();
+  #backlogsVersion = 0;
 
-  constructor(hub: WatchHub, key: string, serve: (key: string, waiters: ReadonlySet<Waiter>) => void) {
+  constructor(hub: WatchHub, key: string, serve: (key: string, queue: KeyQueue) => void) {
     this.#hub = hub;
     this.prefixes = [key];
     this.#serve = serve;
@@ -220,7 +225,16 @@ class KeyQueue implements Watcher {
 
   run(): void {
     this.#watchFrom(this.#hub.machine.version + 1);
-    this.#serve(this.prefixes[0], this.waiters);
+    this.#serve(this.prefixes[0], this);
+  }
+
+  /** Every read of the key serves its waiters, so a group is looked up only once for each version of the stream. */
+  backlogsAt(version: number): Backlogs {
+    if (version !== this.#backlogsVersion && this.#backlogs.size > 0) this.#backlogs.clear();
+    this.#backlogsVersion = version;
+    let stored: Backlogs | undefined;
+    const lookUp: Backlogs = (group) => (stored ??= this.#hub.machine.backlogsOf(this.prefixes[0]))(group);
+    return (group) => this.#backlogs.getOrInsertComputed(group, lookUp);
   }
 
   /** Runs the queue soon, as if its key had changed. */
