@@ -50,6 +50,16 @@ export class CommandReader {
     return commands;
   }
 
+  /** The size of the incomplete MULTI block so far, or 0 outside of one. */
+  get blockBytes(): number {
+    return this.#block === null ? 0 : this.#bufferOffset + this.#at - this.completeOffset;
+  }
+
+  /** Removes the commands that wait for the end of their block, and returns them. */
+  takeHeld(): Args[] {
+    return this.#block?.splice(0) ?? [];
+  }
+
   /** Reads an annotation or the start of a command. Like `#readArgument`, it returns false if it needs more bytes. */
   #readHead(): boolean {
     const isAnnotation = this.#buffer[this.#at] === HASH;

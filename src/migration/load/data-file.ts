@@ -14,6 +14,8 @@ import type { Chunk } from '../aof/replay.ts';
 import { startsCommands } from './recognize.ts';
 
 const CHUNK_BYTES = 64 * 1024;
+/** A larger MULTI block is read twice instead of being held in memory: first to find out whether it has an end. */
+const HELD_BLOCK_BYTES_MAX = 256 * 1024;
 
 /** `redis-cli --rdb -` keeps the random mark with which a diskless transfer ends. */
 const TRAILER = /^(?:[\da-f]{40})?\s*$/;
@@ -76,8 +78,15 @@ export class DataFile implements AsyncDisposable {
   async *read(options: ReadOptions): AsyncGenerator<Chunk, void> {
     const start = (await this.#startsWithSnapshot()) ? yield* this.#readSnapshot(options) : 0;
     const reader = new CommandReader(start);
-    for await (const bytes of this.#chunksFrom(start, options))
+    let checkedOffset = -1;
+    for await (const bytes of this.#chunksFrom(start, options)) {
       yield { items: [], commands: reader.push(bytes) };
+      if (reader.blockBytes <= HELD_BLOCK_BYTES_MAX) continue;
+      const blockOffset = reader.completeOffset;
+      if (blockOffset !== checkedOffset && !(await this.#isCompleteBlock(blockOffset, options))) break;
+      checkedOffset = blockOffset;
+      yield { items: [], commands: reader.takeHeld() };
+    }
     this.hasCommands = start < this.size;
     this.tornBytes = this.size - reader.completeOffset;
     this.timestampMs = reader.timestampMs;
@@ -89,6 +98,16 @@ export class DataFile implements AsyncDisposable {
 
   async #startsWithSnapshot(): Promise<boolean> {
     return isRdb((await this.#bytesAt(0)).subarray(0, MAGIC_BYTES));
+  }
+
+  async #isCompleteBlock(offset: number, options: ReadOptions): Promise<boolean> {
+    const reader = new CommandReader(offset);
+    for await (const bytes of this.#chunksFrom(offset, { ...options, onRead: undefined })) {
+      reader.push(bytes);
+      if (reader.completeOffset > offset) return true;
+      reader.takeHeld();
+    }
+    return false;
   }
 
   /** Returns the offset at which the commands start. */
