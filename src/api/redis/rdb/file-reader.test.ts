@@ -13,6 +13,7 @@ import {
   string,
   time,
 } from '#test/support/rdb.js';
+import { retainedBytes } from '#test/support/retained-bytes.js';
 import { Crc64 } from './crc64.ts';
 import { RdbReader } from './file-reader.ts';
 import type { RdbItem } from './items.ts';
@@ -95,6 +96,26 @@ test('an unreadable value is reported with its key, and the next key is read', (
     assert.ok(loss?.kind === 'loss' && next?.kind === 'key');
     assert.deepEqual([loss.what, loss.name, loss.isSkipped, next.name], ['unreadable', 's', true, 'k']);
   }
+});
+
+test('a pending entry takes little memory until its consumer has been read', () => {
+  const count = 20_000;
+  const pending = Array.from({ length: count }, (_, at) => `delivered g c ${at + 1}-0 1700000000000 1`);
+  const file = fileOf(
+    streamOf(`stream ${count}-0 ${count} 0-0`, 'group g 0-0 0', 'consumer g c 1 1', ...pending),
+  );
+  // The file ends with the 16 bytes of each id of the consumer.
+  const end = file.length - 16 * count;
+  const reader = new RdbReader();
+  const before = retainedBytes();
+  reader.push(file.subarray(0, end));
+  const bytes = retainedBytes() - before;
+  assert(bytes < 64 * count, `${bytes} bytes`);
+  const rows = reader.push(file.subarray(end)).flatMap((item) => (item.kind === 'key' ? item.rows : []));
+  assert.deepEqual(
+    rows.slice(-count).map((row) => row.join(' ')),
+    pending,
+  );
 });
 
 test('damage that hides the end of a value names its key', () => {

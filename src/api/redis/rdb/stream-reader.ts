@@ -8,20 +8,18 @@
 import { createHash } from 'node:crypto';
 import { formatId } from '../../collections/read.ts';
 import { parseInt64, parseInteger } from '../numbers.ts';
+import { Deliveries, ID_BYTES } from './deliveries.ts';
 import { damaged, ENTRY_FLAG, REDIS_TYPE, TYPE } from './format.ts';
 import type { Input, Reading } from './input.ts';
 import { decodeContainer, type ValueSink } from './items.ts';
 import { listpackElements, nextOf, type Elements } from './packed.ts';
 
-const ID_BYTES = 16;
+const ZERO_ID = /* @__PURE__ */ new Uint8Array(ID_BYTES);
 
 /** V8 hashes very long strings by their length alone, which would make a set of them quadratic. No byte string equals a marked digest. */
 const PLAIN_NAME_BYTES_MAX = 1_024;
 
 const inconsistent = (): never => damaged('a stream is inconsistent');
-
-/** The time and the number of deliveries of each pending entry that has no consumer yet, by its id. */
-type Deliveries = Map<string, readonly [atMs: number, count: number]>;
 
 /** `code` is the RDB type. Each later one adds fields. */
 export const readStream = (input: Input, sink: ValueSink, code: number): Reading =>
@@ -117,13 +115,16 @@ class StreamReader {
       this.#code >= TYPE.stream2 ? BigInt.asIntN(64, yield* input.uint64()) : this.#entriesThrough(lastId);
     if (read < -1) this.#wrongCounter();
     this.#sink.add(['group', group, formatId(lastId), String(read < -1 ? -1 : read)]);
-    const deliveries: Deliveries = new Map();
     const count = yield* input.length();
+    const deliveries = new Deliveries(count);
+    let hasZeroId = false;
     for (let left = count; left > 0; left--) {
       this.#sink.step?.();
-      deliveries.set(yield* this.#rawId(), [Math.max(0, yield* input.time()), yield* input.length()]);
+      const id = yield* input.bytes(ID_BYTES);
+      hasZeroId ||= id.equals(ZERO_ID);
+      deliveries.add(id, [Math.max(0, yield* input.time()), yield* input.length()]);
     }
-    if (deliveries.size !== count || deliveries.has('0-0')) this.#unreadable();
+    if (deliveries.size !== count || hasZeroId) this.#unreadable();
     const consumers = new Set<string>();
     for (let left = yield* input.length(); left > 0; left--)
       yield* this.#readConsumer(group, this.#unique(consumers, yield* input.string()), deliveries);
@@ -151,9 +152,9 @@ class StreamReader {
 
   *#readPending(group: string, consumer: string, deliveries: Deliveries): Reading {
     for (let left = yield* this.#input.length(); left > 0; left--) {
-      const id = yield* this.#rawId();
-      const delivery = deliveries.get(id);
-      deliveries.delete(id);
+      const bytes = yield* this.#input.bytes(ID_BYTES);
+      const id = `${bytes.readBigUInt64BE(0)}-${bytes.readBigUInt64BE(8)}`;
+      const delivery = deliveries.take(bytes);
       if (delivery === undefined) this.#unreadable();
       else this.#sink.add(['delivered', group, consumer, id, ...delivery.map(String)]);
     }
@@ -199,10 +200,5 @@ class StreamReader {
 
   *#id(): Reading<bigint> {
     return ((yield* this.#input.uint64()) << 64n) | (yield* this.#input.uint64());
-  }
-
-  *#rawId(): Reading<string> {
-    const bytes = yield* this.#input.bytes(ID_BYTES);
-    return `${bytes.readBigUInt64BE(0)}-${bytes.readBigUInt64BE(8)}`;
   }
 }
