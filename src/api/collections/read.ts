@@ -232,11 +232,11 @@ async function readGroups(source: Source): Promise<Row[]> {
   return rows;
 }
 
-async function* readStream(source: Source): AsyncGenerator<readonly Row[], undefined> {
+async function* readStream(source: Source): AsyncGenerator<Iterable<Row>, undefined> {
   async function* entries(): AsyncGenerator<readonly Row[], undefined> {
     for await (const page of readPages(source)) yield page.map((entry) => ['entry'].concat(entry));
   }
-  yield* withPlaceholders(entries(), await readGroups(source), async (length, lastDeleted) => {
+  async function countersOf(length: number, lastDeleted: string): Promise<Row> {
     const info = infoOf(await ask<RedisReply[]>(source, 'XINFO', 'STREAM', source.name));
     const added = Math.max(length, Number(info['entries-added'] ?? 0));
     // A stream from Redis 6 has not recorded its deletions. A copy records those of its placeholders, and XSETID cannot reset that.
@@ -244,50 +244,66 @@ async function* readStream(source: Source): AsyncGenerator<readonly Row[], undef
     return ['stream', info['last-generated-id'], added, deleted === '0-0' ? lastDeleted : deleted].map(
       String,
     );
+  }
+  const groups = await readGroups(source);
+  const ids = new Set(groups.flatMap(([kind, , , id]) => (kind === 'pending' ? [id as string] : [])));
+  const pendingIds = Array.from(ids, idOf).sort((a, b) => Number(a - b));
+  const deleted: Row[] = [];
+  yield* withPlaceholders({
+    entries: entries(),
+    pendingIds: pendingIds.values(),
+    groups,
+    deleted,
+    countersOf,
   });
 }
 
-/** Yields all rows of a stream, given those of its entries and of its groups. `countersOf` returns its "stream" row. */
-export async function* withPlaceholders(
-  pages: AsyncIterable<readonly Row[]> | Iterable<readonly Row[]>,
-  groups: readonly Row[],
-  countersOf: (length: number, lastDeleted: string) => Promise<Row> | Row,
-): AsyncGenerator<readonly Row[], undefined> {
-  // In descending order, so that the next one is the last.
-  const pending = [
-    ...new Set(
-      groups.flatMap(([kind, , , id]) => (kind === 'pending' || kind === 'delivered' ? [id as string] : [])),
-    ),
-  ]
-    .map((text) => ({ text, id: idOf(text) }))
-    .sort((a, b) => Number(b.id - a.id));
-  const deleted: Row[] = [];
+/** Each page must be read to its end before the next one is requested. */
+type Pages = AsyncIterable<Iterable<Row>> | Iterable<Iterable<Row>>;
+
+/** The contents of a stream. None of them has to be in memory. */
+export interface StreamContents {
+  readonly entries: Pages;
+  /** The distinct ids that are pending in any group, in ascending order. */
+  readonly pendingIds: Iterator<bigint, unknown>;
+  /** The rows of the groups, their consumers and their pending entries. */
+  readonly groups: Iterable<Row>;
+  /** An empty list, in which the "deleted" rows wait until they are due. */
+  readonly deleted: Iterable<Row> & { push(row: Row): unknown };
+  /** Returns the "stream" row. */
+  readonly countersOf: (length: number, lastDeleted: string) => Promise<Row> | Row;
+}
+
+/** Yields all rows of a stream, as `Pages`. */
+export async function* withPlaceholders(stream: StreamContents): AsyncGenerator<Iterable<Row>, undefined> {
+  const { pendingIds, deleted } = stream;
+  let pending = pendingIds.next();
   let length = 0;
+  let lastDeleted = '0-0';
   let isTrimmed = false;
-  const addMissing = (rows: Row[], before: bigint): void => {
-    for (let next = pending.at(-1); next !== undefined && next.id <= before; next = pending.at(-1)) {
-      pending.pop();
-      if (next.id === before) return;
-      rows.push(['entry', next.text]);
+  function* missingBefore(end: bigint): Generator<Row, void> {
+    for (; pending.done !== true && pending.value <= end; pending = pendingIds.next()) {
+      if (pending.value === end) continue;
+      const id = formatId(pending.value);
+      yield ['entry', id];
       // Unlike a deletion, trimming leaves the highest deleted id alone.
       if (length === 0) isTrimmed = true;
-      else deleted.push(['deleted', next.text]);
+      else deleted.push(['deleted', (lastDeleted = id)]);
     }
-  };
-  for await (const entries of pages) {
-    const rows: Row[] = [];
+  }
+  function* completed(entries: Iterable<Row>): Generator<Row, void> {
     for (const entry of entries) {
-      if (pending.length > 0) addMissing(rows, idOf(entry[1] as string));
-      rows.push(entry);
+      if (pending.done !== true) yield* missingBefore(idOf(entry[1] as string));
+      yield entry;
       length++;
     }
-    yield rows;
   }
-  const rest: Row[] = [];
-  addMissing(rest, 1n << 128n);
-  const counters = await countersOf(length, deleted.at(-1)?.[1] ?? '0-0');
-  yield rest.concat(groups, deleted, isTrimmed ? [['trim', String(length)]] : []);
-  yield [counters];
+  for await (const entries of stream.entries) yield completed(entries);
+  yield missingBefore(1n << 128n);
+  const counters = await stream.countersOf(length, lastDeleted);
+  yield stream.groups;
+  yield deleted;
+  yield isTrimmed ? [['trim', String(length)], counters] : [counters];
 }
 
 export interface Part {
@@ -299,9 +315,7 @@ export interface Part {
 export const readParts = (source: Source): AsyncGenerator<Part, undefined> =>
   inParts(source.type === 'stream' ? readStream(source) : readElements(source));
 
-export async function* inParts(
-  pages: AsyncIterable<readonly Row[]> | Iterable<readonly Row[]>,
-): AsyncGenerator<Part, undefined> {
+export async function* inParts(pages: Pages): AsyncGenerator<Part, undefined> {
   let rows: Row[] = [];
   let bytes = 0;
   for await (const page of pages) {
