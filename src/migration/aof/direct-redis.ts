@@ -21,6 +21,7 @@ import type { SavedValue } from '../../state/redis/rdb-encoder.ts';
 import { HashOrder, type LargeWriter, type SortProgress } from '../rdb/hash-order.ts';
 import type { DirectWrites } from '../rdb/key-loader.ts';
 import { savedParts } from '../rdb/saved-parts.ts';
+import { TimeOrder, type HashWriter } from '../rdb/time-order.ts';
 
 /** A state without keys. */
 export interface LoadTarget {
@@ -79,22 +80,29 @@ export class DirectRedis implements DirectWrites {
   /** Fills one tree after the other, each in its own order. Redis saves the members in the order of their scores. */
   sortedSetWriter(key: RedisKey, progress: SortProgress): LargeWriter {
     const set = this.#load.beginSortedSet(key);
-    const step = async (change: () => void): Promise<void> => {
-      await nextTurn();
-      await this.keepPace();
-      change();
-    };
     const sorted: LargeWriter = {
-      add: (rows) => step(() => set.addMembers(rows)),
-      finishAt: (expiresAtMs) => step(() => set.end(expiresAtMs)),
-      discard: async () => void (await this.write(key.database, [['DEL', key.name]]).catch(() => undefined)),
+      add: (rows) => this.#step(() => set.addMembers(rows)),
+      finishAt: (expiresAtMs) => this.#step(() => set.end(expiresAtMs)),
+      discard: () => this.#discard(key),
     };
     const members = new HashOrder(sorted, progress);
     return {
-      add: (rows) => step(() => set.addRanks(rows)).then(() => members.add(rows)),
+      add: (rows) => this.#step(() => set.addRanks(rows)).then(() => members.add(rows)),
       finishAt: (expiresAtMs) => members.finishAt(expiresAtMs),
       discard: () => members.discard(),
     };
+  }
+
+  /** Likewise fills the tree of expiry times after the others. */
+  hashWriter(key: RedisKey, progress: SortProgress): LargeWriter {
+    const hash = this.#load.beginHash(key);
+    const writer: HashWriter = {
+      addFields: (rows) => this.#step(() => hash.addFields(rows)),
+      addTimes: (keys) => this.#step(() => hash.addTimes(keys)),
+      finishAt: (expiresAtMs) => this.#step(() => hash.end(expiresAtMs)),
+      discard: () => this.#discard(key),
+    };
+    return new HashOrder(new TimeOrder(writer, progress), progress);
   }
 
   has({ database, name }: RedisKey): boolean {
@@ -162,6 +170,16 @@ export class DirectRedis implements DirectWrites {
     await this.keepPace();
     this.#load.end();
     if (this.#isBulk) await this.#checkpoint();
+  }
+
+  async #step<T>(change: () => T): Promise<T> {
+    await nextTurn();
+    await this.keepPace();
+    return change();
+  }
+
+  async #discard({ database, name }: RedisKey): Promise<void> {
+    await this.write(database, [['DEL', name]]).catch(() => undefined);
   }
 
   async #run(database: number, commands: Commands, isWrite: boolean): Promise<readonly RedisReply[]> {

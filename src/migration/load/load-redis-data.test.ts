@@ -3,7 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { aofOf } from '#test/support/aof.js';
-import { compressedRun, fileOf, length, listpack, string, time } from '#test/support/rdb.js';
+import { compressedRun, fileOf, length, listpack, magicOf, string, time } from '#test/support/rdb.js';
+import type { Row } from '../../api/collections/read.ts';
 import type { RdbItem } from '../../api/redis/rdb/items.ts';
 import { createPrng } from '../../base/prng.ts';
 import { TemporaryState } from '../../backup/archive/temporary-state.ts';
@@ -169,6 +170,50 @@ test('the pages of a large collection are each written about once', async (t) =>
     const pages = new Set(mock.calls.map(({ arguments: [, page] }) => page)).size;
     assert(pages > 300 && mock.callCount() < 1.5 * pages, `${mock.callCount()} writes of ${pages} pages`);
     mock.restore();
+  }
+});
+
+type Field = readonly [name: string, atMs: number];
+
+/** A snapshot of Valkey with the hash `k`. A field without a TTL has the time -1. */
+const expiringHash = (fields: readonly Field[]): Buffer =>
+  fileOf(
+    collection(
+      '\x16',
+      fields.map(([name, atMs]) => string(name) + string('v') + time(atMs)),
+    ),
+    magicOf(80),
+  );
+
+const randomFields = (count: number): Field[] =>
+  Array.from({ length: count }, (_, at) => [
+    `field ${at}`,
+    at % 10 === 0 ? -1 : LATER_MS + ((at * 7_919) % 9_973),
+  ]);
+
+test('the pages of a large hash with TTLs are each written about once', async (t) => {
+  await using state = openEmpty();
+  const { mock } = t.mock.method(PageStore.prototype, 'write');
+  await load(state, [expiringHash(randomFields(10_000))], false);
+  const pages = new Set(mock.calls.map(({ arguments: [, page] }) => page)).size;
+  assert(pages > 300 && mock.callCount() < 1.5 * pages, `${mock.callCount()} writes of ${pages} pages`);
+});
+
+test('a hash of any size keeps its TTLs, and loses the fields that have expired by the end of the load', async () => {
+  for (const count of [3, 200, 2_000]) {
+    const live: Field[] = [['l'.repeat(9_000), LATER_MS], ...randomFields(count)];
+    const file = expiringHash([['expired', 5], ...live, ['renewed', 5], ['field 1', LATER_MS - 1]]);
+    await using state = openEmpty();
+    const { redis } = await load(state, [file, aofOf('HPERSIST k FIELDS 1 renewed')], false);
+    await redis.end();
+    const stored: Row[] = [];
+    for await (const parts of redis.parts()) stored.push(...parts.flatMap(({ rows }) => rows));
+    assert.deepEqual(
+      new Map(stored.map(([name, , atMs = -1]) => [name, Number(atMs)])),
+      new Map([...live, ['renewed', -1]]),
+    );
+    assert.equal(state.machine.redis.peek('redis/0/k')?.length, live.length + 1);
+    assert.equal(checkState(state.store).stateHash, state.machine.stateHash());
   }
 });
 

@@ -31,6 +31,7 @@ export interface DirectWrites {
   /** Stores a key that has a single part, or returns false. */
   put(part: KeyPart): boolean;
   sortedSetWriter(key: RedisKey, progress: SortProgress): LargeWriter;
+  hashWriter(key: RedisKey, progress: SortProgress): LargeWriter;
 }
 
 export class KeyLoader implements AsyncDisposable {
@@ -120,10 +121,11 @@ export class KeyLoader implements AsyncDisposable {
     this.#large = part.hasMore ? large : null;
   }
 
-  /** A command changes both trees of a sorted set, and no order of its rows suits both. */
+  /** A command changes all trees of a sorted set or of a hash with TTLs, and no order of its rows suits them all. */
   #writerOf(key: RedisKey, type: CollectionType): LargeWriter {
     if (type === 'zset' && this.#direct !== undefined)
       return this.#direct.sortedSetWriter(key, this.#progress);
+    if (type === 'hash' && this.#direct !== undefined) return this.#direct.hashWriter(key, this.#progress);
     const writer = new CollectionWriter(this.#send, key, type);
     return type === 'hash' || type === 'set' ? new HashOrder(writer, this.#progress) : writer;
   }

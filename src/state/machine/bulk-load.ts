@@ -5,7 +5,7 @@
  * Until `releaseExpiry`, the databases are under a live import, so their keys do not expire, as in a Redis that is loading.
  */
 import { databaseNumbers, type Commands, type RedisKey } from '../../api/collections/commands.ts';
-import { rowBytes, scoreOf, type Row } from '../../api/collections/read.ts';
+import { FIELD_EXPIRY_MS_MAX, rowBytes, scoreOf, type Row } from '../../api/collections/read.ts';
 import type { BatchCommand } from '../../api/ops.ts';
 import { Writer } from '../../api/redis/encoding.ts';
 import { IMPORT } from '../../api/redis/import.ts';
@@ -28,6 +28,7 @@ import {
 } from '../format/records.ts';
 import { Collection } from '../redis/collection.ts';
 import { Dictionary } from '../redis/dictionary.ts';
+import { ExpiringHash } from '../redis/expiring-hash.ts';
 import { UNLIMITED } from '../redis/saved-pages.ts';
 import { encodeScore } from '../redis/scores.ts';
 import { SortedSet } from '../redis/sorted-set.ts';
@@ -55,6 +56,15 @@ export interface SortedSetLoad {
   addRanks(rows: readonly Row[]): void;
   /** Fills the tree of members, with rows that `addRanks` has had. */
   addMembers(rows: readonly Row[]): void;
+  end(expiresAtMs: number | null): void;
+}
+
+/** Builds a hash in steps, like a `SortedSetLoad`. */
+export interface HashLoad {
+  /** Fills the trees that are in the order of the fields' hashes. Returns the keys for `addTimes`. */
+  addFields(rows: readonly Row[]): string[];
+  /** Fills the tree of expiry times. */
+  addTimes(keys: readonly string[]): void;
   end(expiresAtMs: number | null): void;
 }
 
@@ -88,25 +98,31 @@ export class BulkLoad {
     liveImport.beginLoad(TOKEN, databaseNumbers(settings.values.redisDatabases), history.stampMs);
   }
 
-  /** Stores a key that has a single part. Returns false for a stream and for a hash with expiring fields, which need commands. */
+  /** Stores a key that has a single part. Returns false for a stream, which needs commands. */
   put(part: KeyPart): boolean {
     const { type, rows } = part;
     if (type === 'string') this.#store(part, new Writer().chars(rows[0]?.[0] as string).written(), undefined);
-    else if (type === 'stream' || (type === 'hash' && rows.some(({ length }) => length > 2))) return false;
+    else if (type === 'stream') return false;
+    else if (type === 'hash' && rows.some(({ length }) => length > 2))
+      this.#change(part, type, undefined, (hash) => this.#addTimes(hash, this.#addFields(hash, rows)));
     else this.#change(part, type, undefined, (collection) => fill(collection, rows));
     return true;
   }
 
-  beginSortedSet({ database, name }: RedisKey): SortedSetLoad {
-    let isStarted = false;
-    const step = (expiresAtMs: number | null, change: (collection: Collection) => void): void => {
-      const record = isStarted ? this.#parts.keys.stored(databasePrefix(database) + name) : undefined;
-      isStarted = true;
-      this.#change({ database, name, expiresAtMs }, 'zset', record, change);
-    };
+  beginSortedSet(key: RedisKey): SortedSetLoad {
+    const step = this.#stepsOf(key, 'zset');
     return {
       addRanks: (rows) => step(null, (collection) => addRanks(collection, rows)),
       addMembers: (rows) => step(null, (collection) => addMembers(collection, rows)),
+      end: (expiresAtMs) => step(expiresAtMs, () => undefined),
+    };
+  }
+
+  beginHash(key: RedisKey): HashLoad {
+    const step = this.#stepsOf(key, 'hash');
+    return {
+      addFields: (rows) => step(null, (collection) => this.#addFields(collection, rows)),
+      addTimes: (keys) => step(null, (collection) => this.#addTimes(collection, keys)),
       end: (expiresAtMs) => step(expiresAtMs, () => undefined),
     };
   }
@@ -184,21 +200,57 @@ export class BulkLoad {
     keys.announce(null);
   }
 
+  /** Returns a function that changes and stores a collection, which is empty at the first call. */
+  #stepsOf({ database, name }: RedisKey, type: CollectionType) {
+    let isStarted = false;
+    return <T>(expiresAtMs: number | null, change: (collection: Collection) => T): T => {
+      const record = isStarted ? this.#parts.keys.stored(databasePrefix(database) + name) : undefined;
+      isStarted = true;
+      return this.#change({ database, name, expiresAtMs }, type, record, change);
+    };
+  }
+
+  /** Returns the keys for `#addTimes`. A field that a file repeats gets its last value and its first time. */
+  #addFields(collection: Collection, rows: readonly Row[]): string[] {
+    const [fields, hash] = [new Dictionary(collection), this.#expiring(collection)];
+    const keys: string[] = [];
+    for (const [field = '', value = '', time] of rows)
+      if (fields.set(field, value) === undefined && time !== undefined)
+        keys.push(hash.beginExpiry(field, Math.min(Number(time), FIELD_EXPIRY_MS_MAX), timeBase.imported));
+    return keys;
+  }
+
+  #addTimes(collection: Collection, keys: readonly string[]): void {
+    const hash = this.#expiring(collection);
+    for (const key of keys) hash.addTime(key);
+  }
+
+  #expiring(collection: Collection): ExpiringHash {
+    const { clock, goneThroughMs } = this.#parts.keys;
+    const { epochMs, offsets } = clock;
+    return new ExpiringHash(collection, {
+      epochMs: epochMs as number,
+      offsets,
+      hiddenThroughMs: goneThroughMs,
+    });
+  }
+
   /** Changes and stores the collection of a record, or a new one. */
-  #change(
+  #change<T>(
     key: KeyHead,
     type: CollectionType,
     record: Uint8Array | undefined,
-    change: (collection: Collection) => void,
-  ): void {
+    change: (collection: Collection) => T,
+  ): T {
     const { pages } = this.#parts.redis;
     this.#work.begin(UNLIMITED, []);
     const collection = new Collection(type, pages, this.#work, record);
-    change(collection);
-    this.#store(key, collection.encode(), type);
+    const result = change(collection);
+    this.#store(key, collection.encode(), collection.storedType);
     collection.writePages();
     this.#work.workingSet.end();
     if (collection.id !== 0) pages.endBatch();
+    return result;
   }
 
   #store({ database, name, expiresAtMs }: KeyHead, value: Uint8Array, type: StoredType | undefined): void {

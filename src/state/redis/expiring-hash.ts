@@ -93,6 +93,22 @@ export class ExpiringHash {
 
   /** Sets the wall-clock time at which a field expires. All fields move to `base` if that is later in `timeBase` than theirs. */
   expire(field: string, atMs: number, base: TimeBase): void {
+    this.#expire(field, atMs, base, null);
+  }
+
+  /** Like `expire` for a field without a time, but leaves its entry in the tree of times to `addTime`, and returns the key for that. */
+  beginExpiry(field: string, atMs: number, base: TimeBase): string {
+    const keys: string[] = [];
+    this.#expire(field, atMs, base, keys);
+    return keys[0] as string;
+  }
+
+  /** The hash cannot be read or changed otherwise until this has had all keys of `beginExpiry`. */
+  addTime(key: string): void {
+    this.#byTime.set(key, '');
+  }
+
+  #expire(field: string, atMs: number, base: TimeBase, deferred: string[] | null): void {
     const { epochMs, offsets } = this.#clock;
     const old = this.collection.fieldTimes;
     // The stored times start as wall-clock times, and drift as far as the cluster's clock moves against their base.
@@ -102,14 +118,15 @@ export class ExpiringHash {
     const key = this.#keyOf(field);
     const previous = this.#byField.set(key, encodeScore(time));
     if (previous !== undefined) this.#byTime.delete(previous + key);
-    this.#byTime.set(encodeScore(time) + key, '');
+    if (deferred === null) this.addTime(encodeScore(time) + key);
+    else deferred.push(encodeScore(time) + key);
     const newBase = Math.max(base, old?.base ?? timeBase.log) as TimeBase;
     this.collection.fieldTimes = {
       base: newBase,
       shiftMs: driftMs - epochMs + timeOffsetOf(newBase, offsets),
       firstMs: Math.min(time, old?.firstMs ?? Infinity),
       lastMs: Math.max(time, old?.lastMs ?? -Infinity),
-      count: this.#byTime.count,
+      count: (deferred === null ? this.#byTime : this.#byField).count,
     };
     if (previous !== undefined) this.#summarize(decodeScore(previous));
   }
