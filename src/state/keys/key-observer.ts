@@ -13,6 +13,8 @@ export interface KeyObserver {
   changed(key: string, hasExpired: boolean): void;
   /** Any keys in the range may have disappeared. */
   hidden(range: KeyRange): void;
+  /** Treats the calls of `hidden` within `run` as one. No key is read meanwhile. */
+  hiding<T>(run: () => T): T;
   /** A command of the log is complete. */
   applied(): void;
   /** A snapshot has replaced the state. */

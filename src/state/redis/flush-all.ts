@@ -17,7 +17,8 @@ export function flushAll(db: Database): number {
   const isLarge =
     hasFurther && stored.reduce((sum, index) => sum + (state.keyCount(index) ?? 0), 0) > FLUSHED_SINGLY_MAX;
   const flush = (): number => db.flush(isLarge ? 0 : FLUSHED_SINGLY_MAX);
-  return indexes.reduce((keys, index) => keys + db.within(index, flush), 0);
+  const flushEach = (): number => indexes.reduce((keys, index) => keys + db.within(index, flush), 0);
+  return state.observer === null ? flushEach() : state.observer.hiding(flushEach);
 }
 
 /** Adds the databases that only the request itself has written to. */

@@ -71,6 +71,15 @@ test('a large deletion invalidates all keys once, unless it has no Redis keys', 
   assert.deepEqual(take(), [null]);
 });
 
+test('FLUSHALL clears each cache once, and not once for each database', (t) => {
+  const { redis, tracking, call, take } = tracked('default');
+  redis.call('set', 'k', 'v');
+  call('get', 'k');
+  const { mock } = t.mock.method(tracking, 'clear');
+  redis.call('flushall');
+  assert.deepEqual([mock.callCount(), take(), tracking.totals.keys], [1, [null], 0]);
+});
+
 test('every expired key is invalidated, even if a client with NOLOOP removes it', () => {
   const { redis, call, take } = tracked('default');
   for (const key of 'abcd') redis.call('set', key, 1, 'px', 10);

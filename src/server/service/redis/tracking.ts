@@ -34,6 +34,8 @@ export class Tracking implements KeyObserver {
   #current: TrackedRequest | undefined;
   readonly #currentReads = new Set<string>();
   readonly #unflushed = new Set<Tracker>();
+  /** The ranges that have been hidden so far, during `hiding`. */
+  #hiddenRanges: KeyRange[] | null = null;
   #lagProbe: Timer | null = null;
   #accessVersion = 0;
   /** True if a client may have cached a key since `leaderless` has cleared all caches. */
@@ -164,9 +166,18 @@ export class Tracking implements KeyObserver {
   hidden(range: KeyRange): void {
     const part = intersectionOf(range, REDIS_KEYS);
     if (part === null) return;
-    const trackers = [...this.#scopes.keys()].filter((tracker) => canCacheIn(part, permissionsOf(tracker)));
-    this.#table.removeReaders(trackers);
-    for (const tracker of trackers) this.clear(tracker);
+    if (this.#hiddenRanges === null) this.#clearReadersOf([part]);
+    else this.#hiddenRanges.push(part);
+  }
+
+  hiding<T>(run: () => T): T {
+    const ranges: KeyRange[] = (this.#hiddenRanges = []);
+    try {
+      return run();
+    } finally {
+      this.#hiddenRanges = null;
+      this.#clearReadersOf(ranges);
+    }
   }
 
   applied(): void {
@@ -185,6 +196,15 @@ export class Tracking implements KeyObserver {
       request.tracker.holdFor(request);
       request.tracker.add(null);
     }
+  }
+
+  #clearReadersOf(ranges: readonly KeyRange[]): void {
+    // The clients of one user share their permissions.
+    const trackers = [...Map.groupBy(this.#scopes.keys(), permissionsOf)].flatMap(([permissions, clients]) =>
+      ranges.some((range) => canCacheIn(range, permissions)) ? clients : [],
+    );
+    this.#table.removeReaders(trackers);
+    for (const tracker of trackers) this.clear(tracker);
   }
 
   #evict(): void {
