@@ -59,7 +59,6 @@ DUMP $key
 RESTORE $new 0 $dump; DEL $new
 OBJECT ENCODING $key
 OBJECT REFCOUNT $key
-OBJECT IDLETIME $key
 HSET $new id 1 state new data $value; HGETALL $new; DEL $new
 XADD $new 1-1 data $value; XDEL $new 1-1; DEL $new
 XADD $new 1-1 data $value; XDELEX $new IDS 1 1-1; DEL $new
@@ -254,7 +253,8 @@ export const commandsOf = (text: string): string[][] => text.split('; ').map((co
 /** The commands without a cycle, by the reason. A test checks that every other command has one. */
 export const UNTIMED: Readonly<Record<string, RegExp>> = {
   'would remove what other cycles need': /^(flushall|(script|function)\|(flush|delete|load|restore))$/,
-  'needs a setting or a running script': /^(object\|freq|auth|wait|waitaof|(script|function)\|kill)$/,
+  'needs a setting or a running script':
+    /^(object\|(freq|idletime)|auth|wait|waitaof|(script|function)\|kill)$/,
   'ends the connection, or changes how it replies':
     /^(quit|reset|monitor|sync|replconf|read(only|write)|client\|(reply|no-\w+|capa|tracking|caching))$/,
   'is for operators':

@@ -10,6 +10,8 @@ import { cycles } from './cycles.ts';
 import { lineOf, summaryOf, type Timed } from './report.ts';
 import { fillSystem, timeCycle } from './sweep.ts';
 
+const WARM_UP_MS_MIN = 5_000;
+
 interface Options {
   readonly only: RegExp;
   readonly elements: readonly number[];
@@ -55,12 +57,24 @@ if (options.baseline !== undefined) {
 }
 for (const system of systems) await system.start();
 
+const builds = systems.filter(({ name }) => name === 'kvraft-single');
 const results: Timed[] = [];
 for (const elements of options.elements) {
   const load = { ...options, elements, turnMs: 1_000 * options.seconds, turns: options.rounds };
   for (const system of systems) await fillSystem(system, load);
-  for (const { text, usesCollections } of cycles) {
-    if (!options.only.test(text) || (!usesCollections && elements !== options.elements[0])) continue;
+  const chosen = cycles.filter(
+    ({ text, usesCollections }) =>
+      options.only.test(text) && (usesCollections || elements === options.elements[0]),
+  );
+  // A command that V8 has not seen yet makes it compile the shared code again. An error recurs below.
+  if (elements === options.elements[0])
+    for (const { text } of chosen)
+      await timeCycle(builds, text, {
+        ...load,
+        turnMs: Math.max(load.turnMs, WARM_UP_MS_MIN / chosen.length),
+        turns: 0,
+      }).catch(() => undefined);
+  for (const { text, usesCollections } of chosen) {
     try {
       const [own = [], valkey = [], baseline = []] = await timeCycle(systems, text, load);
       const timed = { cycle: text, elements: usesCollections ? elements : null, own, valkey, baseline };

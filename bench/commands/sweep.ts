@@ -19,6 +19,9 @@ const PIPELINES_PER_TURN_MIN = 4;
 /** All connections together repeat this many different pipelines. */
 const PIPELINES = 64;
 const FILL_COMMANDS = 100;
+/** A cycle that takes less time is probed in a pipeline, to spread the cost of the round trip and the sync. */
+const SLOW_CYCLE_MS = 10;
+const PROBED_CYCLES = 16;
 
 /** Suspends a server outside its turns, so that its background work does not slow down the others. */
 async function inTurn<T>(system: System, work: (connection: PipelineConnection) => Promise<T>): Promise<T> {
@@ -33,9 +36,10 @@ async function inTurn<T>(system: System, work: (connection: PipelineConnection) 
 
 export const fillSystem = (system: System, size: Size): Promise<void> =>
   inTurn(system, async (connection) => {
-    const commands = fill(size, createPrng(1));
-    for (let batch; (batch = commands.take(FILL_COMMANDS).toArray()).length > 0;)
-      await connection.call(batch);
+    const batch: string[][] = [];
+    for (const command of fill(size, createPrng(1)))
+      if (batch.push(command) === FILL_COMMANDS) await connection.call(batch.splice(0));
+    await connection.call(batch);
   });
 
 /** The time of one cycle in a short pipeline, or null if the server lacks one of its commands. Throws any other error reply. */
@@ -54,8 +58,11 @@ const probe = (system: System, cycle: string, size: Size): Promise<number | null
       await connection.call([['DEL', 'probe']]);
       return null;
     }
-    const aloneMs = await timeOf(1);
-    return aloneMs > 5 ? aloneMs : timeOf(8);
+    // The first run can wait for a compiler or a disk.
+    const aloneMs = Math.min(await timeOf(1), await timeOf(1));
+    return aloneMs > SLOW_CYCLE_MS
+      ? aloneMs
+      : Math.min(await timeOf(PROBED_CYCLES), await timeOf(PROBED_CYCLES));
   });
 
 async function errorCount(connection: PipelineConnection): Promise<number> {
