@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { Slabs } from '../../base/slabs.ts';
+import { Slabs } from '../base/slabs.ts';
 import { ByteMap, keyOf, chunkIndexOf, referenceTo, startOf, valueOf } from './byte-map.ts';
-import { hashKey } from '../../base/key-hash.ts';
+import { hashKey } from '../base/key-hash.ts';
 import { bytes, text } from '#test/support/storage/store/store.js';
 import { sample } from '#test/support/full.js';
 

@@ -1,8 +1,7 @@
-import { assert } from '../../base/assert.ts';
-import { bufferOf } from '../../base/buffer-of.ts';
-import type { Slabs } from '../../base/slabs.ts';
-import { allocateLarge } from '../../common/long-work.ts';
-import type { StateKey } from './store.ts';
+import { assert } from '../base/assert.ts';
+import { bufferOf } from '../base/buffer-of.ts';
+import type { Slabs } from '../base/slabs.ts';
+import { allocateLarge } from './long-work.ts';
 
 /** A value, or null for a tombstone that hides the key in all lower layers. */
 export type Layered = Uint8Array | null;
@@ -76,7 +75,7 @@ export class ByteMap {
   #usedBytes = 0;
   #liveBytes = 0;
   /** Caches the last lookup, so that a read followed by a write of the same key probes the table once. */
-  #lastKey: StateKey | null = null;
+  #lastKey: string | null = null;
   #lastHash = 0;
   #lastSlot = -1;
 
@@ -102,7 +101,7 @@ export class ByteMap {
    * Returns a view of the value, or undefined if the map has no entry for the key. With `forUpdate`, the view
    * is valid only until the next `put` of the key.
    */
-  get(key: StateKey, hash: number, forUpdate = false): Layered | undefined {
+  get(key: string, hash: number, forUpdate = false): Layered | undefined {
     const slot = this.#find(key, hash);
     if (slot < 0) return undefined;
     const reference = this.#table[slot + 1] as number;
@@ -115,7 +114,7 @@ export class ByteMap {
   }
 
   /** Stores a copy of the value, or a tombstone for null. Returns true if the key is new to the map. */
-  put(key: StateKey, hash: number, value: Layered): boolean {
+  put(key: string, hash: number, value: Layered): boolean {
     const found = this.#find(key, hash);
     if (found >= 0 && value !== null && this.#writeOver(this.#table[found + 1] as number, value))
       return false;
@@ -131,7 +130,7 @@ export class ByteMap {
   }
 
   /** Removes the key's entry without leaving a tombstone. Returns true if there was one. */
-  remove(key: StateKey, hash: number): boolean {
+  remove(key: string, hash: number): boolean {
     const slot = this.#find(key, hash);
     if (slot < 0) return false;
     this.#replaced(this.#table[slot + 1] as number);
@@ -188,8 +187,8 @@ export class ByteMap {
   }
 
   /** Returns the keys whose first character has one of these codes, unsorted. */
-  keys(firstCodes: ReadonlySet<number>): StateKey[] {
-    const keys: StateKey[] = [];
+  keys(firstCodes: ReadonlySet<number>): string[] {
+    const keys: string[] = [];
     for (const chunkIndex of this.#order) {
       const chunk = this.#chunks[chunkIndex] as Chunk;
       const text = bufferOf(chunk.bytes);
@@ -206,7 +205,7 @@ export class ByteMap {
    * Like `keys` for one code, but the map can change between the steps. Yields all keys that it has at the first step, and some
    * that it no longer has. An entry of another code yields null, so that the caller can bound its work.
    */
-  *formerKeys(firstCode: number): Generator<StateKey | null, undefined> {
+  *formerKeys(firstCode: number): Generator<string | null, undefined> {
     for (const chunk of this.#order.map((chunkIndex) => this.#chunks[chunkIndex] as Chunk)) {
       const text = bufferOf(chunk.bytes);
       // A replaced entry counts too, because its successor can be in a newer chunk.
@@ -221,7 +220,7 @@ export class ByteMap {
   }
 
   /** Returns the table offset of the key's slot, or -1. */
-  #find(key: StateKey, hash: number): number {
+  #find(key: string, hash: number): number {
     if (hash === this.#lastHash && key === this.#lastKey) return this.#lastSlot;
     const table = this.#table;
     let slot = hash & this.#mask;
@@ -241,7 +240,7 @@ export class ByteMap {
     return found;
   }
 
-  #isKey(reference: number, key: StateKey): boolean {
+  #isKey(reference: number, key: string): boolean {
     const chunk = this.#chunkOf(reference);
     const at = startOf(reference);
     if (keyBytesAt(chunk, at) !== key.length) return false;
@@ -314,7 +313,7 @@ export class ByteMap {
     return true;
   }
 
-  #append(key: StateKey, hash: number, value: Layered): number {
+  #append(key: string, hash: number, value: Layered): number {
     const bytes = entryBytes(key.length, value === null ? DELETED : value.length);
     const chunkIndex = this.#reserve(bytes);
     const chunk = this.#chunks[chunkIndex] as Chunk;
@@ -398,8 +397,7 @@ export class ByteMap {
   }
 }
 
-export const keyOf = ({ bytes, keyBytes }: Entry): StateKey =>
-  bufferOf(bytes).toString('latin1', 0, keyBytes);
+export const keyOf = ({ bytes, keyBytes }: Entry): string => bufferOf(bytes).toString('latin1', 0, keyBytes);
 
 export const valueOf = ({ bytes, keyBytes, isDeleted }: Entry): Layered =>
   isDeleted ? null : bytes.subarray(keyBytes);

@@ -56,11 +56,13 @@ export interface KvOptions {
   readonly requestMemoryBytes: number;
   /** The memory that committed pages of collections can take before they are stored (`pages/page-cache.ts`). This may differ between servers. */
   readonly unwrittenPageBytesMax: number;
+  /** The memory for values in files that are read repeatedly (`values/recent-values.ts`). This may differ between servers. */
+  readonly recentValueBytesMax: number;
   /** Stored values of at least this size go to value files, which grow to at least this size. Both may differ between servers. */
   readonly separatedBytesMin: number;
   readonly valueFileBytesMin: number;
   /**
-   * Whether Redis requests use caches and fast paths. They affect no result, so this may differ between servers, and
+   * Whether Redis requests use caches. They affect no result, so this may differ between servers, and
    * tests turn it off to check that.
    */
   readonly hasRedisShortcuts: boolean;
@@ -89,6 +91,7 @@ export const defaultKvOptions: KvOptions = {
   workingSetBytes: 96 * 1024 * 1024,
   requestMemoryBytes: 0,
   unwrittenPageBytesMax: 16 * 1024 * 1024,
+  recentValueBytesMax: 32 * 1024 * 1024,
   separatedBytesMin: 1024,
   valueFileBytesMin: 8 * 1024 * 1024,
   hasRedisShortcuts: true,

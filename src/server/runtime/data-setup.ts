@@ -65,6 +65,7 @@ export const dataSetup = ({
         valueBytesMax: limits.valueBytesCeiling,
         requestMemoryBytes: config.memory.requestBytes,
         unwrittenPageBytesMax: scaled(config.memory, defaultKvOptions.unwrittenPageBytesMax),
+        recentValueBytesMax: scaled(config.memory, defaultKvOptions.recentValueBytesMax),
       },
       config.history,
     ),

@@ -529,6 +529,11 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.changes.bytes;
   }
 
+  /** The memory of `RecentValues`. */
+  get cachedValueBytes(): number {
+    return this.#parts.storage.cachedBytes;
+  }
+
   /** See `History.memoryBytes`. */
   get historyMemoryBytes(): number {
     return this.#parts.history.memoryBytes;

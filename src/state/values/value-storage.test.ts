@@ -28,7 +28,7 @@ import { retainedBytes } from '#test/support/retained-bytes.js';
 
 const runs = soak ? 10_000 : sample(200);
 
-const options = { separatedBytesMin: 40, valueFileBytesMin: 300 };
+const options = { separatedBytesMin: 40, valueFileBytesMin: 300, recentValueBytesMax: 8_000 };
 const text = (value: Uint8Array | undefined): string | undefined =>
   value && Buffer.from(value).toString('latin1');
 

@@ -24,6 +24,7 @@ import {
   LOCATION_BYTES,
   type Reference,
 } from '../format/reference.ts';
+import { RecentValues } from './recent-values.ts';
 import { RetainedValues } from './retained-values.ts';
 import { getSaved, NO_VALUES, putSaved, type SavedValues } from './saved-values.ts';
 import { StandIn, type ValueReader } from '../format/stand-in.ts';
@@ -66,7 +67,7 @@ const DELETED_PENDING_MAX = 64;
 /** Reads that return a `StandIn` instead of reading a file. Records are read this way. */
 export type LazyValues = Pick<ValueStorage, 'lazyGet' | 'lazyRange'>;
 
-type ValueOptions = Pick<KvOptions, 'separatedBytesMin' | 'valueFileBytesMin'>;
+type ValueOptions = Pick<KvOptions, 'separatedBytesMin' | 'valueFileBytesMin' | 'recentValueBytesMax'>;
 
 /**
  * A storage that keeps large values in append-only files, and only references to them in the storage below. Callers
@@ -86,6 +87,7 @@ export class ValueStorage implements StateStorage {
   readonly #options: ValueOptions;
   readonly #buffers = new Buffers();
   readonly #parts = new VerifiedParts();
+  #recent: RecentValues;
   readonly #files = new Map<number, ValueFile>();
   /** The file that takes new values. */
   #active: ValueFile | null = null;
@@ -113,6 +115,7 @@ export class ValueStorage implements StateStorage {
   constructor(storage: StateStorage, options: ValueOptions) {
     this.#storage = storage;
     this.#options = options;
+    this.#recent = new RecentValues(options.recentValueBytesMax);
     this.#retained = queuesOf(storage, NO_VALUES);
     this.files = {
       names: () => storage.files.names().filter((name) => !isValueFile(name)),
@@ -139,7 +142,11 @@ export class ValueStorage implements StateStorage {
 
   /** See `StateFile.expect`. */
   expect({ reference }: StandIn): void {
-    this.#fileOf(reference).expect(reference);
+    if (this.#recent.get(reference) === undefined) this.#fileOf(reference).expect(reference);
+  }
+
+  get cachedBytes(): number {
+    return this.#recent.bytes;
   }
 
   put(key: StateKey, value: Uint8Array): void {
@@ -290,6 +297,8 @@ export class ValueStorage implements StateStorage {
   open(): void {
     const saved = getSaved(this.#storage);
     this.#files.clear();
+    // Another state has other values at the same offsets.
+    this.#recent = new RecentValues(this.#options.recentValueBytesMax);
     this.#active = null;
     for (const file of saved.files) this.#active = this.#openFile(file);
     this.#nextFile = saved.nextFile;
@@ -359,7 +368,11 @@ export class ValueStorage implements StateStorage {
   readonly #read: ValueReader = (reference, part) => {
     try {
       const file = this.#fileOf(reference);
-      return part === undefined ? file.read(reference) : this.#parts.read(file, reference, ...part);
+      const recent = this.#recent.get(reference);
+      if (part !== undefined) return recent?.subarray(...part) ?? this.#parts.read(file, reference, ...part);
+      const value = recent ?? file.read(reference);
+      if (recent === undefined) this.#recent.missed(reference, value);
+      return value;
     } catch (error) {
       if (isDamage(error)) this.files.reportDamage?.(error);
       throw error;

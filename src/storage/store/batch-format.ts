@@ -2,7 +2,7 @@ import { bufferOf } from '../../base/buffer-of.ts';
 import { copyShared } from '../../base/copy-shared.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { FILES } from '../../common/state-files.ts';
-import type { Entry, Layered } from './byte-map.ts';
+import type { Entry, Layered } from '../../common/byte-map.ts';
 import { KEY_BYTES_MAX } from './keys.ts';
 import type { StateKey } from './store.ts';
 

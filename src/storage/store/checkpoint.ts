@@ -2,7 +2,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { Durations } from '../../base/durations.ts';
 import { entryRecordBytes, writeEntry } from './batch-format.ts';
 import { isOutOfSpace, stateClosed, type BackendWrite, type Done, type StoreBackend } from './backend.ts';
-import type { Entry } from './byte-map.ts';
+import type { Entry } from '../../common/byte-map.ts';
 import type { Generation } from './generation.ts';
 import type { Position } from './store.ts';
 

@@ -1,6 +1,6 @@
 import { Slabs } from '../../base/slabs.ts';
 import { SortedKeys } from '../../base/sorted-keys.ts';
-import { ByteMap, keyOf, valueOf, type Layered } from './byte-map.ts';
+import { ByteMap, keyOf, valueOf, type Layered } from '../../common/byte-map.ts';
 import { hashKey } from '../../base/key-hash.ts';
 import { namespaces, type StateKey } from './store.ts';
 

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { after, test } from 'node:test';
 import { createPrng } from '../../base/prng.ts';
 import { readRecords } from './batch-format.ts';
-import { keyOf } from './byte-map.ts';
+import { keyOf } from '../../common/byte-map.ts';
 import { readJournal, writeJournal } from './lmdb-journal.ts';
 import { POSITION_KEY } from './keys.ts';
 import { openLmdbStore } from './lmdb-backend.ts';

@@ -15,7 +15,7 @@ import {
 import { EntryFiles, type StateFiles } from '../../common/state-files.ts';
 import { Checkpoint, checkpointCost, CheckpointWaiters } from './checkpoint.ts';
 import { Gaps } from '../../base/gaps.ts';
-import { keyOf, valueOf, type Entry, type Layered } from './byte-map.ts';
+import { keyOf, valueOf, type Entry, type Layered } from '../../common/byte-map.ts';
 import { Generation } from './generation.ts';
 import { hashKey } from '../../base/key-hash.ts';
 import { assertKey } from './keys.ts';

@@ -1,5 +1,5 @@
 import { Slabs } from '../../base/slabs.ts';
-import { ByteMap, type Layered } from './byte-map.ts';
+import { ByteMap, type Layered } from '../../common/byte-map.ts';
 import type { Generation } from './generation.ts';
 import type { StateKey } from './store.ts';
 

@@ -210,8 +210,12 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
       makeMachine(storage) {
         checkValueFiles(storage);
         const requestMemoryBytes = world.reportsMemory === true ? (16 + serverId) * 2 ** 20 : 0;
-        // The state hashes show whether a cache or a fast path changes any result.
-        const options = { ...machineOptions(world), hasRedisShortcuts: serverId !== 1, requestMemoryBytes };
+        // The state hashes show whether a cache changes any result. Server 1 has none.
+        const caches = {
+          hasRedisShortcuts: serverId !== 1,
+          recentValueBytesMax: [2 ** 20, 0][serverId] ?? serverId * 2 ** 14,
+        };
+        const options = { ...machineOptions(world), ...caches, requestMemoryBytes };
         return new KvStateMachine(storage, options, world.historyLimits ?? HISTORY_LIMITS);
       },
       options: world.replica,

@@ -134,7 +134,11 @@ test('values that did not fit into their file move to a spare one', { skip }, as
   using disk = SmallDisk.mount(mkdtempSync(join(tmpdir(), 'kvraft-spares-')), DISK_MIB);
   const open = () => {
     const store = openLmdbStore(disk.folder, { clock: nodeClock, prng: createPrng(1) });
-    const values = new ValueStorage(store, { separatedBytesMin: 1_024, valueFileBytesMin: 2 * MIB });
+    const values = new ValueStorage(store, {
+      recentValueBytesMax: 0,
+      separatedBytesMin: 1_024,
+      valueFileBytesMin: 2 * MIB,
+    });
     values.load();
     store.beforeFreeze = () => {
       values.separate(Infinity, 0);

@@ -6,7 +6,7 @@ import fs from 'node:fs';
 import { hashKey, hashSecret } from '../../../base/key-hash.ts';
 import { mergeLayers, withoutDeleted } from '../../../base/merge-layers.ts';
 import { stateClosed } from '../backend.ts';
-import type { Layered } from '../byte-map.ts';
+import type { Layered } from '../../../common/byte-map.ts';
 import type { WriterDetails } from '../lmdb-messages.ts';
 import type { LmdbWriter, Request } from '../lmdb-writer.ts';
 import { openValue } from '../sealed-value.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Clock } from '#dist/base/clock.js';
 import { Scheduler } from '#dist/verification/sim/scheduler.js';
 import { recordBytes, writeRecord } from '#dist/storage/store/batch-format.js';
-import type { Layered } from '#dist/storage/store/byte-map.js';
+import type { Layered } from '#dist/common/byte-map.js';
 import { SnapshotEncoder } from '#dist/storage/store/snapshot-format.js';
 import type {
   Position,

@@ -7,6 +7,7 @@ import { Collection } from '#dist/state/redis/collection.js';
 import { Database } from '#dist/state/redis/database.js';
 import { RedisExecutor } from '#dist/state/redis/executor.js';
 import { PubSub } from '#dist/state/redis/pubsub.js';
+import { RecentValues } from '#dist/state/values/recent-values.js';
 import { RedisState } from '#dist/state/redis/state.js';
 import { portCommands } from '#dist/server/protocols/redis/dispatch.js';
 import { RedisClient, type PortCommand } from '#dist/server/protocols/redis/redis-client.js';
@@ -220,6 +221,19 @@ export const redisSabotages: readonly Sabotage[] = [
           return encode.call(this);
         };
       }),
+  },
+  {
+    name: 'cache the values of all files by their offsets alone',
+    seedsMax: 10,
+    world,
+    apply: () =>
+      patch(
+        RecentValues.prototype,
+        'nameOf',
+        () =>
+          ({ offset }) =>
+            String(offset),
+      ),
   },
   {
     name: 'reuse the ids of collections after a restart',
