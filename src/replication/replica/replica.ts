@@ -530,8 +530,19 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     snapshots.receiver.onLackOfSpace = reserve.onStuck = callback;
   }
 
+  /** A server that starts in quarantine may never apply the bootstrap record. */
+  get clusterId(): string {
+    return this.damage.isQuarantined ? this.#parts.identity.clusterId : this.engine.clusterId;
+  }
+
+  /** See `DiskSpace.refusal`. */
+  get diskRefusal(): string {
+    return this.#parts.space.refusal;
+  }
+
+  /** Its state hash first encodes all changed pages, so frequent requests of clients must not need it. */
   status(): ReplicaStatus {
-    const { identity, machine, store, space } = this.#parts;
+    const { identity, machine, store } = this.#parts;
     const { compaction, release } = this.#components;
     const node = this.#node;
     const engine = this.engine.status();
@@ -540,8 +551,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       waiting: this.damage.waiting || engine.waiting || release.migration,
       serverId: serverOf(identity.member),
       member: identity.member,
-      // A server that starts in quarantine may never apply the bootstrap record.
-      clusterId: this.damage.isQuarantined ? identity.clusterId : this.engine.clusterId,
+      clusterId: this.clusterId,
       term: node.term,
       leaderId: this.leaderServer() ?? -1,
       commitIndex: node.commitIndex,
@@ -551,7 +561,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       stateHash: machine.stateHash(),
       logBytes: compaction.logBytes,
       dirtyBytes: store.dirtyBytes,
-      refusal: space.refusal,
+      refusal: this.diskRefusal,
       release: release.current,
       upgrade: release.waiting(this.engine.members),
     };

@@ -25,8 +25,7 @@ export function etcdBackend(context: ListenerContext): EtcdBackend {
     settings: service.settings.requests,
     cluster: etcdCluster(context),
     header(revision = revisionOf(machine.version)) {
-      if (clusterId === 0)
-        clusterId = Number.parseInt(replicator.status().clusterId.slice(0, ID_DIGITS) || '0', 16);
+      if (clusterId === 0) clusterId = Number.parseInt(replicator.clusterId.slice(0, ID_DIGITS) || '0', 16);
       return { cluster_id: clusterId, member_id: memberId, revision, raft_term: replicator.node.term };
     },
   };
@@ -60,5 +59,5 @@ const etcdCluster = ({ admin, config, measured, replicator }: ListenerContext): 
   },
   program: programVersion,
   memberPrefix: config.etcdMemberPrefix,
-  clusterId: () => replicator.status().clusterId,
+  clusterId: () => replicator.clusterId,
 });

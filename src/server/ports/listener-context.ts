@@ -28,6 +28,7 @@ export interface ListenerContext {
   readonly rpc: RpcService;
   readonly replicator: ServiceSetup['replica'] &
     RpcServiceOptions['engine'] & {
+      readonly clusterId: string;
       readonly node: { readonly term: number };
       readonly requests: { readonly isRefusing: boolean };
     };

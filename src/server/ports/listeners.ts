@@ -59,7 +59,7 @@ const factories: { readonly [P in Protocol]: ListenerFactory<P> } = {
     return new HttpListener({
       ...options,
       isDraining: context.isDraining,
-      cookie: new LoginCookie(() => replicator.status().clusterId),
+      cookie: new LoginCookie(() => replicator.clusterId),
       hosts: new HttpHosts(() => namesOf(config, directory)),
       routes: [...httpPages(context), ...adminRoutes(context), ...consolePage(), labPage()],
     });

@@ -80,7 +80,7 @@ export function redisCluster(
     },
     leader: () => members.leader(),
     progress: () => ({ term: replicator.node.term, appliedIndex: context.measured().store.position.index }),
-    quorum: () => majorityOf(context.status().voters.length),
+    quorum: () => majorityOf(context.measured().replica.engine.status().voters.length),
     replicaSet: members,
     info: processInfo(context, replacedClusters),
     parameters: processParameters(listener.port, context),

@@ -38,7 +38,7 @@ function cpuInfo(): Fields {
 
 /** Returns a function that gives the fields of a section of INFO. See `RedisSettings` for `replacedClusters`. */
 export function processInfo(
-  { own, config, clock, admin, replicator, status, measured }: ListenerContext,
+  { own, config, clock, admin, measured }: ListenerContext,
   replacedClusters: () => readonly string[] = () => [],
 ): (section: string) => Fields {
   const startedMs = clock.monotonicMs();
@@ -54,14 +54,17 @@ export function processInfo(
     },
     Memory: memoryInfo,
     Persistence() {
-      const { refusal, walBytesOnDisk } = status();
-      return { aof_last_write_status: refusal === '' ? 'ok' : 'err', aof_current_size: walBytesOnDisk };
+      const { replica, wal } = measured();
+      return {
+        aof_last_write_status: replica.diskRefusal === '' ? 'ok' : 'err',
+        aof_current_size: wal.bytesOnDisk,
+      };
     },
     Replication() {
       const former = [...new Set([...replacedClusters(), ...measured().replica.formerClusterIds])];
       const members = measured().replica.engine.members.length;
       return {
-        master_replid: idOf(replicator.status().clusterId),
+        master_replid: idOf(measured().replica.clusterId),
         // A Sentinel recognizes the successor of its cluster by these.
         ...(former.length > 0 && { kvraft_former_replids: former.map(idOf).join() }),
         // This distinguishes a leader whose replicas are down from a single server.

@@ -49,7 +49,7 @@ export const fields: Fields<SpaceFields> = {
 };
 
 export const metrics: Metrics = (to, { replica, machine }) => {
-  const takesChanges = replica.status().refusal === '';
+  const takesChanges = replica.diskRefusal === '';
   to.gauge('kvraft_takes_changes', 'Whether the disk of this server accepts writes.', takesChanges);
   to.gauge(
     'kvraft_disk_space_low',
