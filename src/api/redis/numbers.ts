@@ -11,10 +11,22 @@ export function parseInt64(text: string): bigint | null {
   return value < INT64_MIN || value > INT64_MAX ? null : value;
 }
 
+/** An integer with this many characters is exact in a number. */
+const EXACT_CHARS_MAX = 15;
+const ZERO_CHAR = 0x30;
+
 /** Accepts any signed 64-bit integer, and rounds it beyond 2^53. */
 export function parseInteger(text: string): number | null {
-  const isValid = text.length < 19 ? INTEGER.test(text) : parseInt64(text) !== null;
-  return isValid ? Number(text) : null;
+  if (text.length > EXACT_CHARS_MAX) return parseInt64(text) === null ? null : Number(text);
+  const first = text.startsWith('-') ? 1 : 0;
+  if (text.length === first || (text.length > 1 && text.charCodeAt(first) === ZERO_CHAR)) return null;
+  let value = 0;
+  for (let at = first; at < text.length; at++) {
+    const digit = text.charCodeAt(at) - ZERO_CHAR;
+    if (digit < 0 || digit > 9) return null;
+    value = 10 * value + digit;
+  }
+  return first === 0 ? value : -value;
 }
 
 /** The longest text that is parsed as a floating-point number, as in Redis. */

@@ -2,7 +2,7 @@
 import type { Reply } from '../../../api/redis/reply.ts';
 import { supports } from '../../../common/releases.ts';
 import { timeBase, type TimeBase } from '../../format/records.ts';
-import { fail, int64, integer, option, syntaxError, type Args } from '../arguments.ts';
+import { fail, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { ExpiringHash } from '../expiring-hash.ts';
@@ -13,15 +13,15 @@ import { collected } from './strings.ts';
 
 /** How a command or an option gives a time. */
 interface Unit {
-  readonly ms: bigint;
+  readonly ms: number;
   readonly isAbsolute: boolean;
 }
 
 const UNITS = {
-  ex: { ms: 1_000n, isAbsolute: false },
-  px: { ms: 1n, isAbsolute: false },
-  exat: { ms: 1_000n, isAbsolute: true },
-  pxat: { ms: 1n, isAbsolute: true },
+  ex: { ms: 1_000, isAbsolute: false },
+  px: { ms: 1, isAbsolute: false },
+  exat: { ms: 1_000, isAbsolute: true },
+  pxat: { ms: 1, isAbsolute: true },
 } as const satisfies Record<string, Unit>;
 
 const setter = (name: string, unit: Unit): Command =>
@@ -112,8 +112,7 @@ export function deadlineAt(db: Database, atMs: number, isAbsolute: boolean): Dea
 }
 
 function deadlineOf(db: Database, [name]: Args, { amount, unit }: NonNullable<Options['time']>): Deadline {
-  const given = int64(amount);
-  const atMs = given < 0n ? null : expiryTime(given, unit.ms, unit.isAbsolute ? 0 : db.nowMs);
+  const atMs = integer(amount) < 0 ? null : expiryTime(amount, unit.ms, unit.isAbsolute ? 0 : db.nowMs);
   return deadlineAt(db, atMs ?? fail(`invalid expire time in '${option(name)}' command`), unit.isAbsolute);
 }
 

@@ -42,12 +42,10 @@ export const keyCommands: readonly Command[] = [
   ),
   write('copy', -3, 'slow', 'enforced', twoKeys('RO access', 'OW update'), copy),
   write('move', 3, 'fast renames', 'moving', oneKey('RW access update'), move),
-  write('expire', -3, 'fast', 'waived', oneKey('RW update'), (db, args) =>
-    expire(db, args, 1_000n, db.nowMs),
-  ),
-  write('pexpire', -3, 'fast', 'waived', oneKey('RW update'), (db, args) => expire(db, args, 1n, db.nowMs)),
-  write('expireat', -3, 'fast', 'waived', oneKey('RW update'), (db, args) => expire(db, args, 1_000n, 0)),
-  write('pexpireat', -3, 'fast', 'waived', oneKey('RW update'), (db, args) => expire(db, args, 1n, 0)),
+  write('expire', -3, 'fast', 'waived', oneKey('RW update'), (db, args) => expire(db, args, 1_000, db.nowMs)),
+  write('pexpire', -3, 'fast', 'waived', oneKey('RW update'), (db, args) => expire(db, args, 1, db.nowMs)),
+  write('expireat', -3, 'fast', 'waived', oneKey('RW update'), (db, args) => expire(db, args, 1_000, 0)),
+  write('pexpireat', -3, 'fast', 'waived', oneKey('RW update'), (db, args) => expire(db, args, 1, 0)),
   write('persist', 2, 'fast', 'waived', oneKey('RW update'), (db, [, key]) => Number(persist(db, key))),
   read('ttl', 2, 'fast random', oneKey('RO access'), (db, [, key]) => ttl(db, key, 1_000, db.nowMs)),
   read('pttl', 2, 'fast random', oneKey('RO access'), (db, [, key]) => ttl(db, key, 1, db.nowMs)),
@@ -163,9 +161,12 @@ function move(db: Database, [, key, target]: Args): Reply {
 }
 
 /** Converts an amount of `unitMs` after `baseMs` to a wall-clock time. Null if that does not fit in 64 bits. */
-export function expiryTime(amount: bigint, unitMs: bigint, baseMs: number): number | null {
-  const atMs = amount * unitMs + BigInt(baseMs);
-  return atMs > INT64_MAX || amount * unitMs < INT64_MIN ? null : Number(atMs);
+export function expiryTime(amount: string | undefined, unitMs: number, baseMs: number): number | null {
+  const ms = integer(amount) * unitMs;
+  if (Number.isSafeInteger(Math.abs(ms) + Math.abs(baseMs))) return ms + baseMs;
+  const exactMs = int64(amount) * BigInt(unitMs);
+  const atMs = exactMs + BigInt(baseMs);
+  return atMs > INT64_MAX || exactMs < INT64_MIN ? null : Number(atMs);
 }
 
 /** Parses NX, XX, GT and LT. Returns whether they allow a new time, given the current one or Infinity. */
@@ -190,11 +191,10 @@ export function expiryCondition(options: readonly string[]): (atMs: number, curr
   };
 }
 
-function expire(db: Database, args: Args, unitMs: bigint, baseMs: number): Reply {
+function expire(db: Database, args: Args, unitMs: number, baseMs: number): Reply {
   const [name, key, amount, ...options] = args;
   const holds = expiryCondition(options);
-  const atMs =
-    expiryTime(int64(amount), unitMs, baseMs) ?? fail(`invalid expire time in '${option(name)}' command`);
+  const atMs = expiryTime(amount, unitMs, baseMs) ?? fail(`invalid expire time in '${option(name)}' command`);
   if (db.typeOf(key) === null || !holds(atMs, db.expiry(key) ?? Infinity)) return 0;
   expireAt(db, key, atMs, baseMs === 0);
   return 1;
