@@ -54,6 +54,14 @@ export interface ReadSource {
 
 export type ReadOutcome = ReadView | { readonly ok: false; readonly error: KvraftError };
 
+/** What the Redis requests of a group share. */
+interface RedisReader {
+  /** False if the policy has to decide on each request. */
+  readonly isAdmitted: boolean;
+  readonly origin: RequestOrigin;
+  readonly permissions: Principal['enforcedPermissions'];
+}
+
 const MAY_READ: AccessRequest = { type: 'any', right: 'read' };
 
 /**
@@ -70,6 +78,8 @@ export class ReadView {
   readonly #version: number;
   /** The Redis requests that were admitted and then given up. */
   #admitted: Set<RedisRequest> | null = null;
+  /** Present during `redisGroup`. */
+  #group: RedisReader | null = null;
 
   constructor(source: ReadSource, principal: Principal, stampMs: number) {
     this.#source = source;
@@ -101,7 +111,19 @@ export class ReadView {
 
   /** Runs a Redis request whose commands are all read-only, or a poll for which `Polls.findsNothing` is true in this turn. */
   redis(request: RedisRequest): RedisAnswer {
-    return this.#source.runLong(() => this.#redis(request, false), hasManyArguments(request));
+    const isLarge = hasManyArguments(request);
+    if (this.#group !== null && !isLarge) return this.#redis(request, false);
+    return this.#source.runLong(() => this.#redis(request, false), isLarge);
+  }
+
+  /** Runs `reads`, whose Redis requests share what is the same for all. It must not change the principal or the state. */
+  redisGroup<T>(reads: () => T): T {
+    this.#group = this.#redisReader();
+    try {
+      return this.#source.runLong(reads, false);
+    } finally {
+      this.#group = null;
+    }
   }
 
   /** Like `redis`, but gives up and returns null as soon as the request turns out to be long. It is not admitted a second time. */
@@ -279,10 +301,18 @@ export class ReadView {
   }
 
   /** Diagnostics show only the requests that a client has sent. */
-  #redis(request: RedisRequest, stopsIfLong: boolean): RedisAnswer {
-    const { machine, policy, gate, originOf, clock, activity } = this.#source;
+  #redisReader(): RedisReader {
+    const { policy, originOf } = this.#source;
     const principal = this.#principal;
-    if (this.#admitted?.delete(request) !== true && !policy.isIdle(principal))
+    const isAdmitted = policy.admitsAllRedis(principal);
+    return { isAdmitted, origin: originOf(principal), permissions: principal.enforcedPermissions };
+  }
+
+  #redis(request: RedisRequest, stopsIfLong: boolean): RedisAnswer {
+    const { machine, policy, gate, clock, activity } = this.#source;
+    const principal = this.#principal;
+    const { isAdmitted, origin, permissions } = this.#group ?? this.#redisReader();
+    if (this.#admitted?.delete(request) !== true && !isAdmitted)
       this.#admit(
         polledKeys(request) === null
           ? { type: 'redis', request }
@@ -290,15 +320,8 @@ export class ReadView {
       );
     // Rate quotas need to learn which keys a script uses.
     if (machine.quotas.limitsRates && usesScripts(request)) machine.redis.reportAccesses();
-    const { enforcedPermissions } = principal;
     const beganMs = clock.monotonicMs();
-    const answer = machine.redis.read(
-      request,
-      originOf(principal),
-      this.stampMs,
-      enforcedPermissions,
-      stopsIfLong,
-    );
+    const answer = machine.redis.read(request, origin, this.stampMs, permissions, stopsIfLong);
     if (stopsIfLong && answer.isLong) return answer;
     activity.read(principal, request, '', beganMs, keysReadBy(request), answer.encoded.length);
     if (answer.accesses !== null) {

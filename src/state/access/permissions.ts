@@ -37,6 +37,8 @@ export class Permissions {
   readonly hasOneWayPatterns: boolean;
   /** True if `mayUse` allows every use of every key in the Redis databases, which spares checking them one by one. */
   readonly usesAllKeys: boolean;
+  /** True if the user is allowed every Redis request, whatever it names. */
+  readonly runsAllRedis: boolean;
   /** The rules for keys and channels. */
   readonly patternRules: readonly string[];
   readonly #allowedCommands: ReadonlySet<string>;
@@ -91,6 +93,8 @@ export class Permissions {
     this.usesAllKeys =
       patterns.get('*') === 'both' ||
       (hasRange(this.#ranges.read, start, end) && hasRange(this.#ranges.write, start, end));
+    this.runsAllRedis =
+      !this.deniesAny && this.#selectable === null && this.mayAll('read') && this.mayAll('write');
     const channels = rules.flatMap((rule) => (rule.startsWith('&') ? rule.slice(1) : []));
     this.#channels = channels.length === 0 ? null : new PatternSet(channels, channels.includes('*'));
   }

@@ -198,32 +198,44 @@ export class DataCommands implements Submitter {
 
   readonly #onBarrier = (outcome: ReadOutcome): void => this.#read(outcome);
 
-  /** Answers reads while there is time and capacity. The remaining ones are submitted again, as is a poll that has found a key. */
   #read(outcome: ReadOutcome): void {
+    this.#pipeline.isBusy = false;
+    const isPaused = outcome.ok
+      ? outcome.redisGroup(() => this.#answerReads(outcome))
+      : this.#answerReads(outcome);
+    if (isPaused) this.#pipeline.yield(() => this.#read(outcome));
+    else this.#driver.run(true);
+  }
+
+  /**
+   * Answers reads while there is time and capacity. Returns true if the rest must wait for a later turn. Otherwise they are submitted
+   * again, as is a poll that has found a key.
+   */
+  #answerReads(outcome: ReadOutcome): boolean {
     const { clock, admission } = this.#client.setup;
     const pipeline = this.#pipeline;
     const endMs = pipeline.length > 1 ? clock.monotonicMs() + TURN_MS_MAX : Infinity;
-    pipeline.isBusy = false;
     for (;;) {
       const step = pipeline.skipToRequest();
       // The other clients behind the same barrier may have taken the capacity.
-      if (step === null || !(admission.hasCapacityFor(0) || this.#flow.isGone)) break;
-      if (outcome.ok && this.#needsLog(step)) break;
+      if (step === null || !(admission.hasCapacityFor(0) || this.#flow.isGone)) return false;
+      if (outcome.ok && this.#needsLog(step)) return false;
       const answer =
         this.#flow.isGone && step.isRead
           ? ''
           : readWith(outcome, (view) => this.#reads.run(view, step.request));
-      if (answer === null) return pipeline.yield(() => this.#read(outcome));
+      if (answer === null) return true;
       if (answer === '') pipeline.answer(answer);
       else if (answer instanceof KvraftError) this.#fail(answer);
       else this.#finishRead(step, answer);
-      if (pipeline.length === 0 || pipeline.isBusy || !pipeline.hasCapacity(Infinity)) break;
-      if (pipeline.answeredMs >= endMs) return pipeline.yield(() => this.#read(outcome));
+      // The port commands of a block can change the user.
+      if (step.finish !== null) return false;
+      if (pipeline.length === 0 || pipeline.isBusy || !pipeline.hasCapacity(Infinity)) return false;
+      if (pipeline.answeredMs >= endMs) return true;
     }
-    this.#driver.run(true);
   }
 
-  /** This is not part of `#read`, whose other closures would then keep the reply in memory while the connection waits for its turn. */
+  /** This is not part of `#answerReads`, whose other closures would then keep the reply in memory while the connection waits for its turn. */
   #finishRead(step: DataRequest, { encoded, blocked, scripts }: ReturnType<ReadView['redis']>): void {
     if (scripts === null) return this.#finish(step, encoded, blocked);
     this.#pipeline.isBusy = true;

@@ -311,6 +311,8 @@ function planData(client: RedisClient, command: Command, args: Args): Step {
   if (excess !== null) return excess;
   const step = new DataRequest(request, bytes, isRead);
   if (command.blocking !== undefined) step.blocker = command;
+  // XREAD without BLOCK is an ordinary read, which later commands can follow in its group.
+  if (isRead && !step.wouldWait) step.blocker = null;
   step.isPoll = command.flags.has('poll');
   if (hasCursors(command, args)) resolveCursors(client, step);
   if (!command.flags.has('cursor')) return step;

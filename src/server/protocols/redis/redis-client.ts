@@ -231,13 +231,12 @@ export class RedisClient {
 
   /** Builds a reply behind a read barrier. */
   read(reply: (view: ReadView) => Reply, isStale = false): Task {
-    return (done) =>
-      this.setup.service.read(
-        this.principal,
-        this.deadlineMs,
-        (outcome) => done(readWith(outcome, reply)),
-        isStale,
-      );
+    const { service } = this.setup;
+    return (done) => {
+      const view = isStale ? null : service.readAtOnce(this.principal);
+      if (view !== null) return done(readWith(view, reply));
+      service.read(this.principal, this.deadlineMs, (outcome) => done(readWith(outcome, reply)), isStale);
+    };
   }
 
   /** Returns null if the connection must close instead of replying. */

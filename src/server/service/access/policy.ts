@@ -65,6 +65,9 @@ export interface PolicySetup {
   readonly keepsAuthentication?: boolean | undefined;
 }
 
+/** Is refused for the reasons that concern all Redis requests. */
+const EMPTY_REDIS_WRITE: WriteRequest = { type: 'write', ops: [{ op: 'redis', request: null }] };
+
 const stillLoading = (): KvraftError =>
   new KvraftError('RESTORING', "the server is loading Redis's files: try again later", { retryable: true });
 
@@ -86,6 +89,16 @@ export class Policy {
     const isOpen =
       auditor === null && principal.isCounted && !machine.access.isOn && !machine.quotas.limitsRates;
     return isOpen && principal.isAuthenticated;
+  }
+
+  /** Admits a group of Redis requests at once, if `decide` would admit any request of the principal, and neither count nor audit it. */
+  admitsAllRedis(principal: Principal): boolean {
+    const { machine, auditor } = this.#setup;
+    if (auditor !== null || machine.quotas.limitsRates) return false;
+    return (
+      principal.enforcedPermissions?.runsAllRedis !== false &&
+      this.denial(principal, EMPTY_REDIS_WRITE) === null
+    );
   }
 
   /**
@@ -340,6 +353,7 @@ function missingForAdmin(
 
 /** Most Redis writes reveal something about the old value, so they need a range with both permissions. A pattern allows what it does in Redis. */
 function missingForRedis(request: RedisRequest, permissions: Permissions, databases: number): Missing | null {
+  if (permissions.runsAllRedis) return null;
   if (permissions.usesAllKeys && request.database < databases && namesOnlyKeys(request)) return null;
   for (const { command, args, right, key, position = 0, isPrefix } of namedKeys(request, databases)) {
     if (isPrefix) {

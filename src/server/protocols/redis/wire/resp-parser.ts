@@ -84,6 +84,9 @@ export class RespParser {
   #args: string[] = [];
   #argsBytes = 0;
   #missing = 0;
+  /** The limits as they were when the command began. */
+  #argumentBytesMax = 0;
+  #commandBytesMax = 0;
   /** Why the current command is being skipped, or null if it is not. */
   #excess: string | null = null;
   /** The bytes that are missing from a bulk string that spans chunks, including its line ending. */
@@ -182,7 +185,13 @@ export class RespParser {
       return this.#fail('unauthenticated multibulk length');
     this.#at = end + 2;
     this.#missing = Math.max(0, count);
+    this.#readLimits();
     return 'continue';
+  }
+
+  #readLimits(): void {
+    this.#argumentBytesMax = this.#limits.argumentBytesMax();
+    this.#commandBytesMax = this.#limits.commandBytesMax();
   }
 
   #beginBulk(isAuthenticated: boolean): Step {
@@ -210,7 +219,7 @@ export class RespParser {
 
   #reserve(length: number): void {
     this.#argsBytes += length + ARGUMENT_OVERHEAD_BYTES;
-    const isExempt = length > this.#limits.argumentBytesMax() && isPayload(this.#args, this.#args.length);
+    const isExempt = length > this.#argumentBytesMax && isPayload(this.#args, this.#args.length);
     this.#excess = this.#excessOf(isExempt ? 0 : length, this.#argsBytes, this.#args);
     if (this.#excess === null) return;
     this.#args = [];
@@ -218,8 +227,8 @@ export class RespParser {
   }
 
   #excessOf(argumentBytes: number, totalBytes: number, args: readonly string[]): string | null {
-    const argumentBytesMax = this.#limits.argumentBytesMax();
-    const commandBytesMax = this.#limits.commandBytesMax();
+    const argumentBytesMax = this.#argumentBytesMax;
+    const commandBytesMax = this.#commandBytesMax;
     if (argumentBytes <= argumentBytesMax && totalBytes <= commandBytesMax) return null;
     this.#limits.onExceeded?.(
       argumentBytes > argumentBytesMax ? 'valueBytesMax' : 'redisCommandBytesMax',
@@ -273,6 +282,7 @@ export class RespParser {
     if (args === null) return this.#fail('unbalanced quotes in request');
     if (args.length === 0) return 'continue';
     const longest = args.reduce((max, arg) => Math.max(max, arg.length), 0);
+    this.#readLimits();
     const excess = this.#excessOf(longest, commandBytes(args), args);
     if (excess !== null) return new RespFault(`ERR ${excess}`, false);
     // A slice would keep the whole line in memory, including its spaces.
