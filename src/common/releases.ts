@@ -46,6 +46,8 @@ const FEATURES = {
   conditionalQuotas: 7,
   /** A plain batch can hold Redis requests, which share their headers. */
   redisGroups: 7,
+  /** A plain SET counts against the limit on the changes of an entry, like every other write. */
+  limitedSets: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

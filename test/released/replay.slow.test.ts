@@ -128,3 +128,43 @@ test('transactions reach the scan limit at the same key as in the released build
   assert.equal(transact([...conditions, { ...exists, range: oneKey('key 1') }], [], [put]), 'too-large');
   assert.equal(twins.machine.stored('expired'), undefined);
 });
+
+test(
+  'each form of SET is deferred as in release 6, by the limits on changes and on replies',
+  { skip },
+  async () => {
+    const released = await load();
+    const options = [
+      [],
+      [],
+      ['PX', '3'],
+      ['ex', '1'],
+      ['PX', '03'],
+      ['XX'],
+      ['KEEPTTL'],
+      ['PX', '1000000000'],
+    ];
+    const statuses = new Set<string>();
+    for (let seed = 0; seed < 30; seed++) {
+      const prng = createPrng(seed);
+      const pick = <T>(items: readonly T[]): T => items[prng.below(items.length)] as T;
+      const twins = new Twins(released, { sessionReplyBytesMax: pick([22, 1_000]) });
+      const opOf = (): Op => {
+        const args = [pick(['SET', 'SET', 'set', 'Set']), pick(['a', 'b', 'c']), 'v', ...pick(options)];
+        return {
+          op: 'redis',
+          request: { database: 0, resp: 2, commands: [args], watched: pick([[], undefined, undefined]) },
+        };
+      };
+      twins.apply(encodeCommand({ command: 'register' }), 0);
+      twins.apply(encodeCommand({ command: 'expire', changeBytesMax: pick([0, 60, 200]) }), 0);
+      for (let number = 1; number < 20; number++) {
+        const ops = Array.from({ length: 8 }, opOf);
+        const batch = { command: 'batch', session: 1, number, lowest: number, atomic: false, ops } as const;
+        const reply = twins.apply(encodeCommand(batch), 2 * number, prng.chance(0.7));
+        if (reply.status === 'ok') for (const { status } of reply.results) statuses.add(status);
+      }
+    }
+    assert.deepEqual(statuses, new Set(['ok', 'deferred']));
+  },
+);

@@ -101,3 +101,11 @@ test('only the log sets the limit, and a restart keeps it', () => {
   redis.settle();
   assert.equal(redis.call(...hdel(scattered)), scattered.length);
 });
+
+test('plain SETs count like other writes', () => {
+  const key = 'k'.repeat(5_000);
+  const redis = limited([['SET', key, 'old']]);
+  const ops = Array.from({ length: 20 }, () => redis.opOf({ commands: [['SET', key, 'new']] }));
+  const results = redis.client.batch(++redis.nowMs, ops);
+  assert.equal(results.filter(({ status }) => status === 'ok').length, 9);
+});

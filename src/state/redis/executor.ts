@@ -70,6 +70,7 @@ import { MEMORY } from './request-memory.ts';
 import type { Slot } from './slot.ts';
 import type { KeyStatistics, RedisState, StoredScript } from './state.ts';
 import { findCommand, unknownCommand } from './table.ts';
+import { isUnlimitedSet } from './unlimited-set.ts';
 import { COST, Work } from './work.ts';
 
 /** The replies to most writes. */
@@ -206,10 +207,12 @@ export class RedisExecutor {
       evictionOf: this.#evictionOf,
       sharedKeysOf: this.#sharedKeysOf,
     };
+    const isUnlimited = !liveImport.isActive && isUnlimitedSet(request, context);
+    if (isUnlimited && !txn.fitsReply(OK_BYTES.length)) return failed('deferred');
     const db = new Database(context, request.database, request.resp, known);
     const outcome = isChanged ? NULL_ARRAY : execute(db, request, liveImport, this.#abort);
     this.spentMs += work.end();
-    const admission = outcome instanceof Aborted ? 'admitted' : changeLimit.admit(db);
+    const admission = outcome instanceof Aborted || isUnlimited ? 'admitted' : changeLimit.admit(db);
     const reply = typeof admission === 'string' ? outcome : admission;
     if (reply instanceof TooManyChanges) db.exceeded = 'requestChanges';
     const isAborted = reply instanceof Aborted;

@@ -354,13 +354,3 @@ test('the work of a read does not grow with the expired fields that wait for rem
     assert.ok(reads.mock.callCount() < 150, `${line}: ${reads.mock.callCount()}`);
   }
 });
-
-test('a SET over a hash with an expired field leaves the same state with and without caches', () => {
-  const [fast, general] = [new Redis(), new Redis({ hasRedisShortcuts: false })].map((redis) => {
-    redis.block(['hset h a 1 b 2', 'hpexpire h 10 FIELDS 1 a']);
-    redis.nowMs += 20;
-    assert.equal(call(redis, 'set h text'), 'OK');
-    return redis.opened.machine.stateHash();
-  });
-  assert.equal(fast, general);
-});

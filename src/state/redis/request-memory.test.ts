@@ -101,15 +101,6 @@ test('the audit log does not get every use of the same key', () => {
   assert.equal(accesses.at(-1)?.key, 'redis/0/last');
 });
 
-test('the fast path of SET accepts the same values as the usual one', () => {
-  for (let bytes = MIB; bytes <= 5 * MIB; bytes += MIB / 2) {
-    const [fast, usual] = [true, false].map((hasRedisShortcuts) =>
-      small({ hasRedisShortcuts }).call('set', 'k'.repeat(8_000), 'x'.repeat(bytes)),
-    );
-    assert.deepEqual(fast, usual);
-  }
-});
-
 test('a collection that is missing or has been emptied is not charged again and again', () => {
   const redis = small();
   for (const calls of ["redis.call('sismember','s',i)", "redis.call('rpush','l',i) redis.call('lpop','l')"])

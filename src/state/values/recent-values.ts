@@ -13,6 +13,7 @@ const VALUE_SHARE_MAX = 1 / 16;
 /**
  * The values in files that are read repeatedly, which spares them a system call and a checksum. A value in a file never changes, so
  * nothing is invalidated. It enters at its second read, so that a scan, or random reads of much more data, copy and evict little.
+ * The trial of a prefetched request counts as a read.
  */
 export class RecentValues {
   readonly #values = new ByteMap(new Slabs());

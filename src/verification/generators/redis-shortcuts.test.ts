@@ -9,10 +9,10 @@ import { RedisCommands } from './redis-commands.ts';
 import { sample, soak } from '#test/support/full.js';
 
 const SEEDS = soak ? 300 : sample(6);
-/** The rewrite budget is small, so that a fast path that used it would defer other operations. */
+/** The rewrite budget is small, so that a Redis request that used it would defer other operations. */
 const OPTIONS = { valueBytesMax: 4_096, longValueBytes: 100, rewrittenBytesMax: 3_000 };
 
-/** Mixes the generated commands with those that have a fast path, a cached script or random results. */
+/** Mixes the generated commands with SETs, cached scripts, random results and other protocols' writes. */
 function randomOp(redis: Redis, generator: RedisCommands, prng: Prng): Op {
   const args = generator.next();
   const key = prng.chance(0.5) ? (args[1] ?? 'a') : 'a';
@@ -28,7 +28,7 @@ function randomOp(redis: Redis, generator: RedisCommands, prng: Prng): Op {
   return choices[prng.below(25)] ?? redis.opOf({ commands: [args] });
 }
 
-test('a log has the same replies, work and state with and without caches and fast paths', (t) => {
+test('a log has the same replies, work and state with and without caches', (t) => {
   const counted: string[] = [];
   const end = Reflect.get(Work.prototype, 'end');
   t.mock.method(Work.prototype, 'end', function (this: Work) {
