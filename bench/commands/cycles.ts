@@ -252,11 +252,11 @@ export const commandsOf = (text: string): string[][] => text.split('; ').map((co
 
 /** The commands without a cycle, by the reason. A test checks that every other command has one. */
 export const UNTIMED: Readonly<Record<string, RegExp>> = {
-  'would remove what other cycles need': /^(flushall|(script|function)\|(flush|delete|load|restore))$/,
+  'would remove what other cycles need': /^(flushall|script\|flush|function\|(flush|delete|load|restore))$/,
   'needs a setting or a running script':
     /^(object\|(freq|idletime)|auth|wait|waitaof|(script|function)\|kill)$/,
   'ends the connection, or changes how it replies':
     /^(quit|reset|monitor|sync|replconf|read(only|write)|client\|(reply|no-\w+|capa|tracking|caching))$/,
   'is for operators':
-    /^((acl|sentinel|slowlog|latency|module|function)\|.*|memory\|purge|script\|(help|show)|config\|(set|resetstat)|client\|(info|list|kill|unblock|getredir|trackinginfo)|command(\|(count|docs|list|getkeys\w*))?|(bg|last)?save|bgrewriteaof|shutdown)$/,
+    /^((acl|sentinel|slowlog|latency|module|function)\|.*|memory\|purge|script\|(help|show)|config\|(set|resetstat)|client\|(info|list|kill|unblock|getredir|trackinginfo)|command\|(count|docs|list|getkeys\w*)|(bg|last)?save|bgrewriteaof|shutdown)$/,
 };

@@ -300,7 +300,6 @@ export class ReadView {
     return versionOf(past, this.#source.machine, this.stampMs);
   }
 
-  /** Diagnostics show only the requests that a client has sent. */
   #redisReader(): RedisReader {
     const { policy, originOf } = this.#source;
     const principal = this.#principal;
@@ -308,6 +307,7 @@ export class ReadView {
     return { isAdmitted, origin: originOf(principal), permissions: principal.enforcedPermissions };
   }
 
+  /** Diagnostics show only the requests that a client has sent. */
   #redis(request: RedisRequest, stopsIfLong: boolean): RedisAnswer {
     const { machine, policy, gate, clock, activity } = this.#source;
     const principal = this.#principal;

@@ -9,7 +9,9 @@ import { SHARED_OWNER, type Op } from '../../api/ops.ts';
 import { rangeOf, type TransactionStep } from '../../api/transaction.ts';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { GuardedStore, passwordHash } from '#test/support/server/service/access/guarded-store.js';
+import { Policy } from './access/policy.ts';
 import type { Principal } from './access/principal.ts';
+import { RequestRates } from './access/request-rates.ts';
 import { ReadView, type ReadOutcome } from './read-view.ts';
 import type { ClientCommand } from './writes/client-commands.ts';
 
@@ -106,6 +108,8 @@ test('every method of a view that returns data requires authentication', () => {
     redisEvents: (view) => view.redisEvents,
     redisEviction: (view) => view.redisEviction(0),
     redisQuota: (view) => view.redisQuota,
+    redisGroup: (view) =>
+      view.redisGroup(() => view.redis({ database: 0, resp: 2, commands: [['keys', '*']] })),
     redisIfShort: (view) => view.redisIfShort({ database: 0, resp: 2, commands: [['keys', '*']] }),
     redisScriptCounts: (view) => view.redisScriptCounts,
     redisSubscribers: (view) => view.redisSubscribers('c', [], 'pubsub|numsub'),
@@ -126,6 +130,39 @@ test('every method of a view that returns data requires authentication', () => {
       name,
     );
   assert.equal(view.metadata('secret/1'), undefined);
+});
+
+test('a group of Redis reads is admitted at once only if no request could be refused, counted or audited', () => {
+  const bench = new Bench();
+  const { machine, gate } = bench.store;
+  const policyWith = (auditor: typeof gate.auditor) =>
+    new Policy({
+      machine,
+      rates: new RequestRates(() => machine.quotas, bench.clock),
+      auditor,
+      self: bench.service.self,
+    });
+  const all = { read: [''], write: [''], manage: [] };
+  const roles = {
+    writer: all,
+    reader: { ...all, write: [] },
+    redis: { ...all, read: ['redis/0/'], write: ['redis/0/'] },
+    denied: { ...all, deny: ['keys'] },
+    ruled: { ...all, rules: ['+@all', '-get'] },
+  };
+  for (const [role, grants] of Object.entries(roles))
+    bench.store.change(
+      { action: 'set-role', role, grants },
+      { action: 'set-user', user: role, roles: [role], password: passwordHash('secret') },
+    );
+  const admitted = (policy: Policy) =>
+    [null, 'unknown', 'app', 'ada', ...Object.keys(roles)].filter((user) =>
+      policy.admitsAllRedis(bench.as(user)),
+    );
+  assert.deepEqual(admitted(policyWith(null)), ['ada', 'writer']);
+  assert.deepEqual(admitted(policyWith(gate.auditor)), []);
+  bench.store.change({ action: 'set-quota', prefix: 'secret/', requests: 1 });
+  assert.deepEqual(admitted(policyWith(null)), []);
 });
 
 for (const [name, read] of Object.entries(keyReads)) {

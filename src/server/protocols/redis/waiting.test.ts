@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { limits } from '../../../common/limits.ts';
 import { RedisExecutor } from '../../../state/redis/executor.ts';
 import { Stream } from '../../../state/redis/stream.ts';
+import { DataCommands } from './data-commands.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import {
   CLOSED,
@@ -261,6 +262,22 @@ test('a blocked consumer gets an old entry after its group has been moved back',
   const [consumer] = await block(stage, 'XREADGROUP GROUP g c BLOCK 0 STREAMS s >');
   await redis.expect(['XGROUP CREATE s h $', '+OK'], ['XLEN s', ':1'], ['XGROUP SETID s g 0', '+OK']);
   assert.match((await consumer?.next()) ?? '', /1-0/);
+});
+
+test('pipelined XREADs share a read barrier unless they may wait', async (t) => {
+  const stage = await redisStage(t);
+  const redis = await stage.open();
+  await redis.expect(['XADD s 1-0 f v', '$3 1-0']);
+  const groups = t.mock.method(DataCommands.prototype, 'submit');
+  for (const [option, expected] of [
+    ['COUNT 1', 1],
+    ['BLOCK 0', 3],
+  ] as const) {
+    groups.mock.resetCalls();
+    redis.send(...new Array<string>(3).fill(`XREAD ${option} STREAMS s 0`));
+    for (let left = 3; left > 0; left--) assert.match(await redis.next(), /1-0/);
+    assert.equal(groups.mock.callCount(), expected, option);
+  }
 });
 
 test('messages and counts cover all servers', async (t) => {
