@@ -5,8 +5,8 @@ import { parseInt64, parseInteger } from './numbers.ts';
 
 test('an integer is valid as a number exactly if it is valid as a bigint', () => {
   const unit = fc.oneof(
-    { arbitrary: fc.constantFrom(...'0123456789'), weight: 30 },
-    fc.constantFrom(...'-+ ./:e\n'),
+    { arbitrary: fc.constantFrom(...'0123456789'.split('')), weight: 30 },
+    fc.constantFrom(...'-+ ./:e\n'.split('')),
   );
   const text = fc.tuple(fc.constantFrom('', '-', '0', '-0'), fc.string({ unit, maxLength: 21, size: 'max' }));
   const property = fc.property(text, (parts) => {

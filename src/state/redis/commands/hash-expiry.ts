@@ -162,7 +162,7 @@ function httl(db: Database, args: Args, { ms, isAbsolute }: Unit): Reply {
     const atMs = hash.expiryOf(field);
     if (atMs === undefined) return RESULT.missing;
     if (atMs === Infinity) return RESULT.permanent;
-    return Math.round(Math.max(0, isAbsolute ? atMs : atMs - db.nowMs) / Number(ms));
+    return Math.round(Math.max(0, isAbsolute ? atMs : atMs - db.nowMs) / ms);
   });
 }
 
