@@ -1,4 +1,5 @@
 import { randomFillSync } from 'node:crypto';
+import { bytesOfKey, WORD_BYTES } from './key-bytes.ts';
 
 /** A per-process hash key, so that clients cannot choose keys that all collide in a hash table. */
 const SECRET = randomFillSync(new Int32Array(2));
@@ -8,22 +9,15 @@ const K1 = SECRET[1] ?? 0;
 /** Exported for code that stores hashes beyond the lifetime of this process. */
 export const hashSecret = [K0, K1] as const;
 
-let lastKey = '';
-let lastHash = halfSipHash('', K0, K1);
-
 /** Hashes a key with the per-process secret. Returns a signed 32-bit integer. */
 export function hashKey(key: string): number {
-  // Cache the last hash, because a key is typically read, written and added to the history in a row.
-  if (key !== lastKey) {
-    lastHash = halfSipHash(key, K0, K1);
-    lastKey = key;
-  }
-  return lastHash;
+  return (bytesOfKey(key).hash ??= halfSipHash(key, K0, K1));
 }
 
 /** HalfSipHash-1-3 (J.-P. Aumasson, D. J. Bernstein, "SipHash: a fast short-input PRF", 2012) of a key's bytes. */
 export function halfSipHash(key: string, k0: number, k1: number): number {
   const { length } = key;
+  const { view } = bytesOfKey(key);
   let v0 = k0;
   let v1 = k1;
   let v2 = 0x6c796765 ^ k0;
@@ -31,15 +25,9 @@ export function halfSipHash(key: string, k0: number, k1: number): number {
   let at = 0;
   for (let rounds = (length >> 2) + 4; rounds > 0; rounds--) {
     // One round per four-byte word, one for the remaining bytes and the length, then three finalization rounds.
-    let word = 0;
-    if (rounds > 4) {
-      const low = key.charCodeAt(at) | (key.charCodeAt(at + 1) << 8);
-      word = low | (key.charCodeAt(at + 2) << 16) | (key.charCodeAt(at + 3) << 24);
-      at += 4;
-    } else if (rounds === 4) {
-      word = length << 24;
-      for (let shift = 0; at < length; shift += 8) word |= key.charCodeAt(at++) << shift;
-    }
+    let word = rounds > 3 ? view.getInt32(at, true) : 0;
+    if (rounds === 4) word |= length << 24;
+    at += WORD_BYTES;
     v3 ^= word;
     v0 = (v0 + v1) | 0;
     v1 = ((v1 << 5) | (v1 >>> 27)) ^ v0;

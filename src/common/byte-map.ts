@@ -1,5 +1,7 @@
 import { assert } from '../base/assert.ts';
 import { bufferOf } from '../base/buffer-of.ts';
+import { textOfPart } from '../base/byte-strings.ts';
+import { bytesOfKey } from '../base/key-bytes.ts';
 import type { Slabs } from '../base/slabs.ts';
 import { allocateLarge } from './long-work.ts';
 
@@ -244,10 +246,10 @@ export class ByteMap {
     const chunk = this.#chunkOf(reference);
     const at = startOf(reference);
     if (keyBytesAt(chunk, at) !== key.length) return false;
-    const { bytes } = chunk;
-    for (let i = 0; i < key.length; i++) {
-      if (bytes[at + HEAD_BYTES + i] !== key.charCodeAt(i)) return false;
-    }
+    const { bytes, words } = bytesOfKey(key);
+    const keyAt = at + HEAD_BYTES;
+    for (let i = 0; i < key.length >> 2; i++) if (chunk.words[(keyAt >> 2) + i] !== words[i]) return false;
+    for (let i = key.length & ~3; i < key.length; i++) if (chunk.bytes[keyAt + i] !== bytes[i]) return false;
     return true;
   }
 
@@ -323,7 +325,9 @@ export class ByteMap {
     chunk.words[word + 1] = value === null ? DELETED : value.length;
     chunk.words[word + 2] = key.length;
     const keyAt = at + HEAD_BYTES;
-    for (let i = 0; i < key.length; i++) chunk.bytes[keyAt + i] = key.charCodeAt(i);
+    const { words } = bytesOfKey(key);
+    // The last word can reach into the value or the padding.
+    for (let i = 0; i < (key.length + 3) >> 2; i++) chunk.words[(keyAt >> 2) + i] = words[i] as number;
     if (value !== null) chunk.bytes.set(value, keyAt + key.length);
     return this.#take(chunkIndex, bytes);
   }
@@ -397,7 +401,7 @@ export class ByteMap {
   }
 }
 
-export const keyOf = ({ bytes, keyBytes }: Entry): string => bufferOf(bytes).toString('latin1', 0, keyBytes);
+export const keyOf = ({ bytes, keyBytes }: Entry): string => textOfPart(bytes, 0, keyBytes);
 
 export const valueOf = ({ bytes, keyBytes, isDeleted }: Entry): Layered =>
   isDeleted ? null : bytes.subarray(keyBytes);

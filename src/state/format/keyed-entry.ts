@@ -3,11 +3,10 @@
  * Lengths are little-endian, and entries are stored back to back. Each log defines its own types and their
  * meaning.
  */
+import { writeText } from '../../base/byte-strings.ts';
 import { readUint32, writeUint32 } from './binary.ts';
 
 export const HEADER_BYTES = 7;
-/** Up to this many characters, a loop is faster than a call into native code. */
-const LOOP_CHARS_MAX = 32;
 
 /** The number of bytes that `writeEntry` writes. */
 export const entryBytes = (key: string, value: Uint8Array | null): number =>
@@ -28,8 +27,7 @@ export function writeEntry(
   bytes[at + 1] = key.length;
   bytes[at + 2] = key.length >>> 8;
   writeUint32(bytes, at + 3, valueBytes);
-  if (key.length > LOOP_CHARS_MAX) bytes.write(key, keyAt, 'latin1');
-  else for (let i = 0; i < key.length; i++) bytes[keyAt + i] = key.charCodeAt(i);
+  writeText(bytes, keyAt, key);
   if (value !== null) bytes.set(value, valueAt);
   return valueAt + valueBytes;
 }
