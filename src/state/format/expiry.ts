@@ -1,4 +1,3 @@
-import { copyText } from '../../api/redis/encoding.ts';
 import { lowerBound } from '../../base/sorted-keys.ts';
 import type { StateKey, StateStorage, RangeOptions } from '../../storage/store/store.ts';
 import { parseSortableNumber, sortableNumber } from './binary.ts';
@@ -7,15 +6,6 @@ import { namespaces, prefixRange } from './namespaces.ts';
 /** The placeholder value of index entries. Some storages do not handle empty values well. */
 const NOTHING = Uint8Array.of(0);
 const TIME_BYTES = 8;
-
-/** With this limit, a postponed entry takes less than `POSTPONED_BYTES_MAX` of memory. */
-const POSTPONED_KEY_BYTES_MAX = 128;
-export const POSTPONED_BYTES_MAX = 256;
-
-interface Postponed {
-  readonly storedMs: number;
-  atMs: number;
-}
 
 export interface Due {
   readonly atMs: number;
@@ -40,10 +30,6 @@ export class ExpiryIndex {
   readonly #first: FirstEntries;
   /** Tracks the first entries that have not expired yet, while expired ones are still being removed. */
   readonly #coming: FirstEntries;
-  /** The keys whose entries `extend` has left at an earlier time. */
-  readonly #postponed = new Map<string, Postponed>();
-  /** No such entry has an earlier time. */
-  postponedFromMs = Infinity;
 
   constructor(storage: StateStorage, namespace: StateKey = namespaces.expiry) {
     this.#storage = storage;
@@ -57,69 +43,16 @@ export class ExpiryIndex {
   reset(): void {
     this.#first.reset();
     this.#coming.reset();
-    this.#postponed.clear();
-    this.postponedFromMs = Infinity;
   }
 
   add(atMs: number, key: string): void {
-    const postponed = this.#postponedOf(key);
-    if (postponed !== undefined) this.#move(key, postponed);
-    this.#add(atMs, key);
-  }
-
-  remove(atMs: number, key: string): void {
-    const postponed = this.#postponedOf(key);
-    if (postponed?.atMs !== atMs) return this.#remove(atMs, key);
-    this.#postponed.delete(key);
-    this.#remove(postponed.storedMs, key);
-  }
-
-  /**
-   * Moves the only entry of a key to a later time. A session store does that at every request, so the entry stays where it is until
-   * `settle`, unless `postponedMax` entries are waiting for that. The other methods see it at its old time, so the caller must settle
-   * the index before `postponedFromMs`, and before the storage is saved.
-   */
-  extend(fromMs: number, toMs: number, key: string, postponedMax: number): void {
-    const postponed = this.#postponedOf(key);
-    if (postponed !== undefined) postponed.atMs = toMs;
-    else if (this.#postponed.size < postponedMax && key.length <= POSTPONED_KEY_BYTES_MAX) {
-      this.#postponed.set(copyText(key), { storedMs: fromMs, atMs: toMs });
-      this.postponedFromMs = Math.min(this.postponedFromMs, fromMs);
-    } else {
-      this.#remove(fromMs, key);
-      this.#add(toMs, key);
-    }
-  }
-
-  /** Moves up to `limit` of the entries that `extend` has left behind. Returns true if none remain. */
-  settle(limit = Infinity): boolean {
-    let left = limit;
-    for (const [key, postponed] of this.#postponed) {
-      if (left-- <= 0) return false;
-      this.#move(key, postponed);
-    }
-    this.postponedFromMs = Infinity;
-    return true;
-  }
-
-  #postponedOf(key: string): Postponed | undefined {
-    return this.#postponed.size === 0 ? undefined : this.#postponed.get(key);
-  }
-
-  #move(key: string, { storedMs, atMs }: Postponed): void {
-    this.#postponed.delete(key);
-    this.#remove(storedMs, key);
-    this.#add(atMs, key);
-  }
-
-  #add(atMs: number, key: string): void {
     const entry = expiryKey(atMs, key, this.#namespace);
     this.#storage.put(entry, NOTHING);
     this.#first.added(entry);
     this.#coming.added(entry);
   }
 
-  #remove(atMs: number, key: string): void {
+  remove(atMs: number, key: string): void {
     const entry = expiryKey(atMs, key, this.#namespace);
     this.#storage.delete(entry);
     this.#first.removed(entry);

@@ -132,6 +132,8 @@ export interface RecordView {
 
 export const recordKey = (key: string): StateKey => namespaces.record + key;
 
+export const keyOfRecord = (storageKey: StateKey): string => storageKey.slice(namespaces.record.length);
+
 /** Records above this size are rare, and get their own allocation. */
 const SHARED_BUFFER_BYTES = 64 * 1024;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { encodeRecord, headerBytes } from './records.ts';
+import { encodeRecord, headerBytes, recordKey } from './records.ts';
 import type { RecordView } from './records.ts';
 import type { OpResult } from '../../api/replies.ts';
 import { StateHash } from './state-hash.ts';
@@ -17,7 +17,7 @@ function hashOf(...build: ((hash: StateHash) => void)[]): string {
 }
 
 const put = (key: string, stored: Uint8Array) => (hash: StateHash) =>
-  hash.replaceRecord(key, undefined, stored);
+  hash.replaceRecord(recordKey(key), undefined, stored);
 const reply = (session: number, number: number, results: OpResult[]) => (hash: StateHash) =>
   hash.add(hash.shareOfReply(session, number, results));
 const ok = (version: number): OpResult => ({ status: 'ok', version });
@@ -109,11 +109,12 @@ test('the hash depends only on the final state, not on the order of changes', as
     const hash = new StateHash();
     const model = new Map<string, Uint8Array | undefined>();
     for (const [key, next] of steps) {
-      hash.replaceRecord(key, model.get(key), next);
+      hash.replaceRecord(recordKey(key), model.get(key), next);
       model.set(key, next);
     }
     const fresh = new StateHash();
-    for (const [key, stored] of [...model].toReversed()) fresh.replaceRecord(key, undefined, stored);
+    for (const [key, stored] of [...model].toReversed())
+      fresh.replaceRecord(recordKey(key), undefined, stored);
     assert.equal(hash.digest([]), fresh.digest([]));
   });
   await fc.assert(property, { seed: 7, numRuns: 200 });

@@ -1,6 +1,8 @@
 import { crc32 } from 'node:zlib';
-import type { StateStorage } from '../../storage/store/store.ts';
+import { bytesOfKey, WORD_BYTES } from '../../base/key-bytes.ts';
+import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import { readUint32 } from './binary.ts';
+import { namespaces } from './namespaces.ts';
 import { headerBytes } from './records.ts';
 import { type OpResult, statusCode } from '../../api/replies.ts';
 
@@ -50,11 +52,11 @@ export class StateHash {
     this.#b = b | 0;
   }
 
-  /** Updates the hash after a key's record changed from `old` to `next` (undefined if absent). */
-  replaceRecord(key: string, old: Uint8Array | undefined, next: Uint8Array | undefined): void {
+  /** Updates the hash after the record at a `recordKey` changed from `old` to `next` (undefined if absent). */
+  replaceRecord(key: StateKey, old: Uint8Array | undefined, next: Uint8Array | undefined): void {
     const mixer = this.#mixer;
     mixer.start(TAG.record);
-    mixer.text(key);
+    mixer.key(key, namespaces.record.length);
     const { a, b } = mixer;
     if (old !== undefined) {
       mixRecord(mixer, old);
@@ -169,7 +171,7 @@ export class StateHash {
   #mixEntry(key: string, value: Uint8Array): void {
     const mixer = this.#mixer;
     mixer.start(TAG.entry);
-    mixer.text(key);
+    mixer.key(key, 0);
     mixer.word(value.length);
     for (const byte of value) mixer.word(byte);
   }
@@ -223,16 +225,14 @@ class Mixer {
     this.word(Math.floor(value / 2 ** 32));
   }
 
-  /** Mixes in one-byte characters, four per word, followed by their count. */
-  text(text: string): void {
-    const { length } = text;
-    let at = 0;
-    for (; at + 4 <= length; at += 4) {
-      const low = text.charCodeAt(at) | (text.charCodeAt(at + 1) << 8);
-      this.word(low | (text.charCodeAt(at + 2) << 16) | (text.charCodeAt(at + 3) << 24));
-    }
-    for (; at < length; at++) this.word(text.charCodeAt(at));
-    this.word(length);
+  /** Mixes in the bytes of a key from `start` on, four per word, followed by their count. */
+  key(key: StateKey, start: number): void {
+    const { length } = key;
+    const { bytes, view } = bytesOfKey(key);
+    let at = start;
+    for (; at + WORD_BYTES <= length; at += WORD_BYTES) this.word(view.getInt32(at, true));
+    for (; at < length; at++) this.word(bytes[at] as number);
+    this.word(length - start);
   }
 
   finish(): void {

@@ -28,7 +28,7 @@ test('extending a TTL leaves the index alone until the state is saved', () => {
 });
 
 test('postponed entries are limited by the memory, and are moved in steps before a checkpoint', () => {
-  const redis = withMemory(100 * 2_048);
+  const redis = withMemory(100 * 3_072);
   const setAll = (): unknown => redis.block(Array.from({ length: 300 }, (_, at) => `set k${at} v ex 3600`));
   setAll();
   const before = new Set(entriesOf(redis));

@@ -1,10 +1,11 @@
 import type { StateKey, StateStorage } from '../../storage/store/store.ts';
 import type { ClusterClock } from '../cluster/clock.ts';
 import { namespaces } from '../format/namespaces.ts';
-import { type Due, ExpiryIndex, POSTPONED_BYTES_MAX } from '../format/expiry.ts';
+import { type Due, ExpiryIndex } from '../format/expiry.ts';
 import {
   fieldDeadlinesOf,
   hasExpiringFields,
+  keyOfRecord,
   rebaseExpiry,
   recordTimeBase,
   storedExpiryMs,
@@ -12,7 +13,7 @@ import {
   type TimeBase,
   type TimeOffsets,
 } from '../format/records.ts';
-import type { DatabaseObserver } from './key-observer.ts';
+import { PostponedEntries } from './postponed-entries.ts';
 
 /** The namespace of the index of keys for each `timeBase`. */
 export const EXPIRY_NAMESPACES: readonly StateKey[] = [
@@ -32,8 +33,6 @@ export const EXPIRY_INDEXES: readonly StateKey[] = [...EXPIRY_NAMESPACES, ...FIE
 const POSTPONING_BASES: readonly TimeBase[] = [timeBase.elapsed, timeBase.wall];
 /** A later entry can wait for the next checkpoint, which moves it in small steps, without coming due. */
 const POSTPONED_AHEAD_MS_MIN = 3 * 60_000;
-/** A backup, or a change of the cluster's clock, moves this many entries at once. */
-const POSTPONED_MAX = 65_536;
 /** Moving an entry takes about as long as saving this many bytes. */
 const MOVE_COST_BYTES = 128;
 
@@ -131,72 +130,81 @@ class TimeIndexes {
 export class KeyExpiry extends TimeIndexes {
   /** When the first field of a hash expires. */
   readonly fields: TimeIndexes;
-  readonly #redis: DatabaseObserver;
   readonly #all: ReadonlyMap<StateKey, ExpiryIndex>;
-  readonly #postponedMax: number;
+  /** By time base. Only the `POSTPONING_BASES` have any. */
+  readonly #postponed: readonly PostponedEntries[];
   #stampMs = 0;
 
   /** `bytesMax` limits the memory for postponed entries. */
-  constructor(storage: StateStorage, clock: ClusterClock, redis: DatabaseObserver, bytesMax: number) {
+  constructor(storage: StateStorage, clock: ClusterClock, bytesMax: number) {
     super(storage, clock, EXPIRY_NAMESPACES);
-    this.#postponedMax = Math.min(POSTPONED_MAX, bytesMax / POSTPONED_BYTES_MAX / POSTPONING_BASES.length);
+    this.#postponed = BASES.map(
+      (base) => new PostponedEntries(this.index(base), bytesMax / POSTPONING_BASES.length),
+    );
     this.fields = new TimeIndexes(storage, clock, FIELD_INDEXES);
-    this.#redis = redis;
     this.#all = new Map([...this.byPrefix, ...this.fields.byPrefix]);
   }
 
   /** Clears the cached entries after the storage was changed externally, or the wall clock was set back. */
   reset(): void {
     for (const index of this.#all.values()) index.reset();
+    for (const postponed of this.#postponed) postponed.clear();
   }
 
   /**
-   * Call this before each command. No postponed entry (`ExpiryIndex.extend`) is then due, so no result depends on which entries this
+   * Call this before each command. No postponed entry is then due, so no result depends on which entries this
    * server has moved. Returns true if the indexes have changed.
    */
   advanceTo(stampMs: number): boolean {
     this.#stampMs = stampMs;
     const { offsets } = this.clock;
     return (
-      POSTPONING_BASES.some((base) => this.index(base).postponedFromMs <= stampMs + offsets[base]) &&
-      this.save()
+      this.#postponed.some(({ fromMs }, base) => fromMs <= stampMs + offsets[base as TimeBase]) && this.save()
     );
   }
 
   /** Moves postponed entries, with about the work of saving `bytesMax`. Returns true if none remain. */
   save(bytesMax = Infinity): boolean {
-    return POSTPONING_BASES.every((base) => this.index(base).settle(bytesMax / MOVE_COST_BYTES));
+    return this.#postponed.every((postponed) => postponed.settle(bytesMax / MOVE_COST_BYTES));
   }
 
   /** Makes the TTL in a new record of a Redis key count downtime, whichever protocol has set it. */
-  chooseBase(key: string, record: Uint8Array): void {
-    if (storedExpiryMs(record) === 0 || recordTimeBase(record) !== timeBase.log) return;
-    if (this.clock.epochMs !== null && this.#redis.databaseOf(key) !== null)
+  chooseRedisBase(record: Uint8Array): void {
+    if (
+      storedExpiryMs(record) !== 0 &&
+      recordTimeBase(record) === timeBase.log &&
+      this.clock.epochMs !== null
+    )
       rebaseExpiry(record, timeBase.elapsed, this.clock.offsets);
   }
 
-  /** Updates the indexes for a write. Returns true if they have changed. */
-  replace(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): boolean {
-    if ((old !== undefined && hasExpiringFields(old)) || (record !== undefined && hasExpiringFields(record)))
-      return this.#replaceEntries(key, old, record);
-    // The fast path for at most one entry, which allocates nothing.
+  /** Updates the indexes for a write to a `recordKey`. Returns true if they have changed. */
+  replace(key: StateKey, old: Uint8Array | undefined, record: Uint8Array | undefined): boolean {
     const fromMs = old === undefined ? 0 : storedExpiryMs(old);
-    const toMs = record === undefined ? 0 : storedExpiryMs(record);
-    const from = old === undefined || fromMs === 0 ? null : this.index(recordTimeBase(old));
-    const to = record === undefined || toMs === 0 ? null : this.index(recordTimeBase(record));
-    if (fromMs === toMs && from === to) return false;
-    if (old !== undefined && to !== null && from === to && toMs > fromMs && this.#canWait(old)) {
-      to.extend(fromMs, toMs, key, this.#postponedMax);
-      return true;
+    const from = old === undefined || fromMs === 0 ? timeBase.log : recordTimeBase(old);
+    const postponed = this.#postponed[from] as PostponedEntries;
+    if (
+      (old !== undefined && hasExpiringFields(old)) ||
+      (record !== undefined && hasExpiringFields(record))
+    ) {
+      postponed.settleKey(key);
+      return this.#replaceEntries(keyOfRecord(key), old, record);
     }
-    from?.remove(fromMs, key);
-    to?.add(toMs, key);
+    // The fast path for at most one entry.
+    const toMs = record === undefined ? 0 : storedExpiryMs(record);
+    const to = record === undefined || toMs === 0 ? timeBase.log : recordTimeBase(record);
+    if (from === to) {
+      if (fromMs === toMs) return false;
+      if (toMs > fromMs && this.#canWait(from, fromMs) && postponed.extend(key, fromMs, toMs)) return true;
+    }
+    postponed.settleKey(key);
+    if (fromMs !== 0) this.index(from).remove(fromMs, keyOfRecord(key));
+    if (toMs !== 0) this.index(to).add(toMs, keyOfRecord(key));
     return true;
   }
 
-  #canWait(old: Uint8Array): boolean {
-    const base = recordTimeBase(old);
-    const aheadMs = storedExpiryMs(old) - this.#stampMs - this.clock.offsets[base];
+  #canWait(base: TimeBase, atMs: number): boolean {
+    const aheadMs = atMs - this.#stampMs - this.clock.offsets[base];
     return POSTPONING_BASES.includes(base) && aheadMs >= POSTPONED_AHEAD_MS_MIN;
   }
 

@@ -26,8 +26,8 @@ export interface DatabaseObserver {
   /** False until `turnOn`. */
   readonly isOn: boolean;
   readonly observer: KeyObserver | null;
-  /** The database that a key of the store belongs to, or null. */
-  databaseOf(key: string): number | null;
+  /** Keys with the prefixes of this many databases are Redis keys. */
+  readonly reservedDatabases: number;
   /** Starts counting, or starts again. `records` are the unflushed ones that are already stored under the Redis prefix. */
   turnOn(
     versions: { readonly version: number; readonly flushedThrough: number },
@@ -39,6 +39,11 @@ export interface DatabaseObserver {
   removed(key: string, event: 'expired' | 'evicted'): void;
   /** Reports expired fields of a hash. `isEmptied` is true if the key has gone with them. */
   removedFields(key: string, count: number, isEmptied: boolean): void;
-  /** Called before any record is written or removed. Returns true if that left pages to remove. */
-  replaced(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): boolean;
+  /** Called before any record is written or removed, with its key's database if it has one. Returns true if that left pages to remove. */
+  replaced(
+    database: number | null,
+    key: string,
+    old: Uint8Array | undefined,
+    record: Uint8Array | undefined,
+  ): boolean;
 }

@@ -19,13 +19,14 @@ import {
   fieldTimesOf,
   isExpiredAt,
   isOwnTtlOver,
+  keyOfRecord,
   nameTransaction,
   recordKey,
   recordLease,
   recordVersion,
   storedExpiryMs,
 } from '../format/records.ts';
-import { REDIS_PREFIX } from '../../api/redis/request.ts';
+import { databaseOf, REDIS_PREFIX } from '../../api/redis/request.ts';
 import type { DatabaseObserver } from './key-observer.ts';
 import type { StateHash } from '../format/state-hash.ts';
 import { intersectionOf, onlyKeyOf, rangeOf, type KeyRange } from '../../api/transaction.ts';
@@ -149,7 +150,7 @@ export class KeySpace {
       version === this.#version ? this.#hidden : null,
     );
     this.clock = clock;
-    this.expiry = new KeyExpiry(storage, clock, redis, POSTPONED_SHARE * requestBytes);
+    this.expiry = new KeyExpiry(storage, clock, POSTPONED_SHARE * requestBytes);
     this.tombstones = new RangeTombstones(storage, hash, history);
     this.uses = new KeyUses(quotas, () => this.#version, USES_SHARE * requestBytes);
   }
@@ -274,7 +275,7 @@ export class KeySpace {
     }
     const end = range.end === null ? RECORDS.end : recordKey(range.end);
     for (const [storageKey, record] of this.#records.lazyRange({ start: recordKey(range.start), end }))
-      yield [storageKey.slice(1), record];
+      yield [keyOfRecord(storageKey), record];
     return undefined;
   }
 
@@ -556,23 +557,25 @@ export class KeySpace {
 
   #replace(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined, isLock = false): void {
     if (this.#pinned.count > 0) this.#pinned.changes(key, old);
-    if (record !== undefined) this.expiry.chooseBase(key, record);
-    if (this.expiry.replace(key, old, record)) this.hasNewDeadlines = true;
+    const storageKey = this.#recordKey(key);
+    const database = databaseOf(storageKey, this.#redis.reservedDatabases, namespaces.record.length);
+    if (record !== undefined && database !== null) this.expiry.chooseRedisBase(record);
+    if (this.expiry.replace(storageKey, old, record)) this.hasNewDeadlines = true;
     const lease = record === undefined ? 0 : recordLease(record);
     if (lease !== 0 || (record !== undefined && storedExpiryMs(record) !== 0)) this.expiringWrites++;
     const fieldCount = expiringFieldsIn(record);
     if (fieldCount > 0) this.expiringWrites += Math.max(0, fieldCount - expiringFieldsIn(old));
     const before = old === undefined ? 0 : recordLease(old);
     if (lease !== before) this.#leases.move(key, before, lease, isLock ? member.lock : member.other);
-    this.#hash.replaceRecord(key, old, record);
+    this.#hash.replaceRecord(storageKey, old, record);
     if (!this.#redis.isOn && old === undefined && key.startsWith(REDIS_PREFIX)) this.turnOnRedis();
-    if (this.#redis.isOn && this.#redis.replaced(key, old, record)) this.hasNewDeadlines = true;
+    if (this.#redis.isOn && this.#redis.replaced(database, key, old, record)) this.hasNewDeadlines = true;
     // Write last, because the storage may overwrite `old` in place.
-    if (record === undefined) this.#storage.delete(this.#recordKey(key));
+    if (record === undefined) this.#storage.delete(storageKey);
     else {
       this.#hidden.written(key);
       this.#redis.observer?.changed(key, false);
-      this.#storage.put(this.#recordKey(key), record);
+      this.#storage.put(storageKey, record);
     }
   }
 }

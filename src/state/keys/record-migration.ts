@@ -66,11 +66,11 @@ export class Migration {
       }
       records++;
       bytes += record.length;
-      if (!hasHistory(record)) old.push([storageKey.slice(1), record]);
+      if (!hasHistory(record)) old.push([storageKey, record]);
     }
     for (const [key, record] of old) {
       const migrated = changeRecord(record, {});
-      this.#storage.put(recordKey(key), migrated);
+      this.#storage.put(key, migrated);
       this.#hash.replaceRecord(key, record, migrated);
     }
     this.#state = next === null ? noMigration : { dueMs: stampMs + INTERVAL_MS, cursor: next };

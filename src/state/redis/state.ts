@@ -119,7 +119,7 @@ export class RedisState implements DatabaseObserver {
     this.#created = new Float64Array(BUCKETS).fill(version);
     this.#createdSum = 0;
     this.expiries = new ExpiryTotals(null);
-    for (const [key, record] of records) this.#count(key, undefined, record);
+    for (const [key, record] of records) this.#count(this.databaseOf(key), key, undefined, record);
   }
 
   get epochMs(): number {
@@ -221,8 +221,13 @@ export class RedisState implements DatabaseObserver {
     this.onEvent?.({ group, event, database, key: key.slice(databasePrefix(database).length) });
   }
 
-  replaced(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): boolean {
-    this.#count(key, old, record);
+  replaced(
+    database: number | null,
+    key: string,
+    old: Uint8Array | undefined,
+    record: Uint8Array | undefined,
+  ): boolean {
+    this.#count(database, key, old, record);
     const id = old === undefined ? 0 : collectionId(old);
     if (id === 0 || this.movedIds.has(id) || (record !== undefined && collectionId(record) === id))
       return false;
@@ -305,8 +310,12 @@ export class RedisState implements DatabaseObserver {
     ]);
   }
 
-  #count(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): void {
-    const index = this.databaseOf(key);
+  #count(
+    index: number | null,
+    key: string,
+    old: Uint8Array | undefined,
+    record: Uint8Array | undefined,
+  ): void {
     if (index === null) return;
     let database = this.#databases.get(index);
     if (database === undefined)

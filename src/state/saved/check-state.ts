@@ -91,7 +91,7 @@ function addRecords(
     const key = storageKey.slice(1);
     checkRecord(key, record);
     if (isPagedString(record)) joinPages(record, (page) => storage.get(page));
-    hash.replaceRecord(key, undefined, record);
+    hash.replaceRecord(storageKey, undefined, record);
     if (collectionId(record) !== 0)
       collections.set(collectionId(record), isPagedString(record) ? null : rootPagesOf(record));
     if (migration.dueMs === 0 && !hasHistory(record))
