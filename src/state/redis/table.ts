@@ -22,8 +22,8 @@ import { streamGroupCommands } from './commands/stream-groups.ts';
 import { streamInfoCommands } from './commands/stream-info.ts';
 import { streamCommands } from './commands/streams.ts';
 import { stringCommands } from './commands/strings.ts';
-import { SLICE_BYTES_MIN } from '../../api/redis/encoding.ts';
 import { parseInteger } from '../../api/redis/numbers.ts';
+import { NameTable } from './name-table.ts';
 import { channelKey } from './pubsub.ts';
 import { RedisError } from '../../api/redis/reply.ts';
 import {
@@ -55,32 +55,15 @@ export const commands: readonly Command[] = Object.values(commandGroups).flat();
 
 const isSubcommand = ({ name }: Command): boolean => name.includes('|');
 
-/** Upper case is listed too, which spares most lookups a conversion. */
-const byName = new Map(
-  commands.flatMap((row) =>
-    isSubcommand(row) ? [] : [[row.name, row] as const, [row.name.toUpperCase(), row] as const],
-  ),
-);
+const byName = new NameTable(commands.filter((row) => !isSubcommand(row)));
 const subcommands = new Map(commands.filter(isSubcommand).map((row) => [row.name, row]));
 
 const containers = containersOf(commands);
 
-/** The last name that was found. Each step of a request asks for its row, and a comparison is much cheaper than a lookup. */
-let lastName = '';
-let lastRow: Command | undefined;
-
 /** The row that a command names, whatever the number of its arguments. */
 export function rowOf(args: readonly string[]): Command | undefined {
   const name = args[0] ?? '';
-  if (name === lastName) return lastRow;
-  const row = byName.get(name) ?? byName.get(option(name));
-  if (row === undefined) return subcommands.get(`${option(name)}|${option(args[1])}`);
-  // A longer name would keep the input that it was sliced from in memory.
-  if (name.length < SLICE_BYTES_MIN) {
-    lastName = name;
-    lastRow = row;
-  }
-  return row;
+  return byName.get(name) ?? subcommands.get(`${option(name)}|${option(args[1])}`);
 }
 
 /** Returns the row for a command, an error if its subcommand or number of arguments is wrong, or null if the name is unknown. */
