@@ -1,14 +1,9 @@
 import { sortable32 } from '../../api/redis/encoding.ts';
 import { hashKey } from '../../base/key-hash.ts';
-import { Slabs } from '../../base/slabs.ts';
-import { ByteMap } from '../../common/byte-map.ts';
+import { ByteCache } from '../../common/byte-cache.ts';
 import { sortableNumber } from '../format/binary.ts';
 import type { Reference } from '../format/reference.ts';
-
-/** The size of a usual value in a file, such as a page of a collection. */
-const USUAL_BYTES = 2 * 1024;
-/** A larger value would evict too many others. */
-const VALUE_SHARE_MAX = 1 / 16;
+import type { ValueFile } from './value-file.ts';
 
 /**
  * The values in files that are read repeatedly, which spares them a system call and a checksum. A value in a file never changes, so
@@ -16,18 +11,14 @@ const VALUE_SHARE_MAX = 1 / 16;
  * The trial of a prefetched request counts as a read.
  */
 export class RecentValues {
-  readonly #values = new ByteMap(new Slabs());
-  readonly #bytesMax: number;
-  /** The hashes of the values that were last read from their files, each in the slot that it selects. */
-  readonly #missed: Int32Array;
+  readonly #values: ByteCache;
 
   constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
-    this.#missed = new Int32Array(Math.max(1, Math.ceil(bytesMax / USUAL_BYTES)));
+    this.#values = new ByteCache(bytesMax);
   }
 
   get bytes(): number {
-    return this.#values.usedBytes;
+    return this.#values.bytes;
   }
 
   get(reference: Reference): Uint8Array | undefined {
@@ -35,15 +26,15 @@ export class RecentValues {
     return this.#values.get(name, hashKey(name)) ?? undefined;
   }
 
-  /** Call this with a verified value that `get` did not have. */
-  missed(reference: Reference, value: Uint8Array): void {
-    if (value.length > VALUE_SHARE_MAX * this.#bytesMax) return;
+  /** Like `get`, but reads a value that is not cached from its file. Throws `STORE_DAMAGED`. */
+  read(reference: Reference, file: ValueFile): Uint8Array {
     const name = this.nameOf(reference);
     const hash = hashKey(name);
-    const slot = (hash >>> 0) % this.#missed.length;
-    if (this.#missed[slot] !== hash) return void (this.#missed[slot] = hash);
-    this.#values.put(name, hash, value);
-    while (this.bytes > this.#bytesMax && this.#values.retireOldest(false));
+    const cached = this.#values.get(name, hash);
+    if (cached) return cached;
+    const value = file.read(reference);
+    if (this.#values.missesAgain(hash)) this.#values.put(name, hash, value);
+    return value;
   }
 
   nameOf({ file, offset }: Reference): string {

@@ -368,11 +368,8 @@ export class ValueStorage implements StateStorage {
   readonly #read: ValueReader = (reference, part) => {
     try {
       const file = this.#fileOf(reference);
-      const recent = this.#recent.get(reference);
-      if (part !== undefined) return recent?.subarray(...part) ?? this.#parts.read(file, reference, ...part);
-      const value = recent ?? file.read(reference);
-      if (recent === undefined) this.#recent.missed(reference, value);
-      return value;
+      if (part === undefined) return this.#recent.read(reference, file);
+      return this.#recent.get(reference)?.subarray(...part) ?? this.#parts.read(file, reference, ...part);
     } catch (error) {
       if (isDamage(error)) this.files.reportDamage?.(error);
       throw error;

@@ -232,6 +232,34 @@ test('the cache gives up its memory once the data has been deleted', () => {
   assert(store.cachedBytes < 5_000_000, `${store.cachedBytes} bytes`);
 });
 
+test('a key that is absent, or only read for an update, is read from the backend twice', () => {
+  const { backend, store } = makeStore();
+  backend.put('kdisk', bytes('old'));
+  for (const [key, value] of [
+    ['kdisk', 'old'],
+    ['kabsent', undefined],
+  ] as const) {
+    const { gets } = backend;
+    for (let read = 0; read < 5; read++) assert.equal(text(store.get(key, true)), value);
+    assert.equal(backend.gets - gets, 2);
+  }
+});
+
+test('a key that is cached as absent is found once it is written, by small and large checkpoints', () => {
+  for (const others of [0, 100]) {
+    const { store, finish, fill } = makeStore();
+    store.setLogDurable(100);
+    for (let read = 0; read < 3; read++) assert.equal(store.get('knew'), undefined);
+    store.put('knew', bytes('1'));
+    fill(0, others);
+    store.advance(at(1));
+    store.checkpoint();
+    assert.equal(text(store.get('knew')), '1');
+    finish();
+    assert.equal(text(store.get('knew')), '1');
+  }
+});
+
 test('a value on disk is read from the backend only once', () => {
   const { backend, store, finish, fill } = makeStore();
   store.setLogDurable(100);

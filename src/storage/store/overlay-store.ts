@@ -234,7 +234,7 @@ export class OverlayStore implements Store {
     const cached = this.#cache.get(key, hash);
     if (cached !== undefined) return cached ?? undefined;
     const value = this.#backend.get(key);
-    if (value !== undefined && !forUpdate) this.#cache.put(key, hash, value);
+    this.#cache.missed(key, hash, value ?? null, forUpdate);
     return value;
   }
 

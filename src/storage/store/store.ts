@@ -90,7 +90,7 @@ export interface Prefetcher {
  */
 export interface StateStorage {
   /**
-   * `forUpdate` means that the value is about to be replaced or removed, so it is not cached. The next `put`
+   * `forUpdate` means that the value will probably be replaced or removed. The next `put`
    * of the key may then overwrite the returned bytes.
    */
   get(key: StateKey, forUpdate?: boolean): Uint8Array | undefined;
