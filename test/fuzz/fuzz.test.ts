@@ -96,10 +96,12 @@ test('the fuzzer detects memcached values that are parsed as requests', async ()
 test('the fuzzer detects a missing permission check', async () => {
   const found = await foundBy(usersProtocol, () => {
     // oxlint-disable-next-line typescript/unbound-method -- put back as it was
-    const { isIdle } = Policy.prototype;
-    Policy.prototype.isIdle = () => true;
+    const { decide } = Policy.prototype;
+    Policy.prototype.decide = function (principal, request, isFinal) {
+      return request.type === 'keys' ? null : decide.call(this, principal, request, isFinal);
+    };
     return () => {
-      Policy.prototype.isIdle = isIdle;
+      Policy.prototype.decide = decide;
     };
   });
   assert.notEqual(found, undefined);

@@ -90,13 +90,13 @@ export class ReadView {
 
   /** The current record of a key. Its `expiresAtMs` is in log time, and takes its lease into account. */
   get(key: string, options?: AccessOptions): RecordView | undefined {
-    if (!this.#source.policy.isIdle(this.#principal)) this.#admit({ ...options, type: 'keys', keys: [key] });
+    this.#admit({ ...options, type: 'keys', keys: [key] });
     return this.#get(key, null);
   }
 
   /** Admits all keys or none, and maps their records. Throws `COMPACTED` if `at` is no longer in the history. */
   getAll<T>(keys: readonly string[], at: number | null, map: (record: RecordView | undefined) => T): T[] {
-    if (!this.#source.policy.isIdle(this.#principal)) this.#admit({ type: 'keys', keys });
+    this.#admit({ type: 'keys', keys });
     return keys.map((key) => map(this.#get(key, at)));
   }
 
@@ -137,8 +137,7 @@ export class ReadView {
 
   /** What a later MULTI block needs to detect a change of this key. */
   watchedKey(key: string): WatchedKey {
-    if (!this.#source.policy.isIdle(this.#principal))
-      this.#admit({ type: 'keys', keys: [key], action: 'watch', redis: {} });
+    this.#admit({ type: 'keys', keys: [key], action: 'watch', redis: {} });
     const existed = this.#current(key, KEYS_ONLY) !== undefined;
     return { key, version: this.#source.machine.version, existed };
   }
@@ -239,7 +238,7 @@ export class ReadView {
 
   /** Admits a scan, which can continue in later turns. If its request began before this view, see `ReadOptions` for `since`. */
   scan(range: KeyRange, options: RangeOptions = {}, since = this.#version): Scan {
-    if (!this.#source.policy.isIdle(this.#principal)) this.#admit({ ...options, type: 'range', range });
+    this.#admit({ ...options, type: 'range', range });
     return new Scan(this.#source, range, this.#principal, options.isPartial === true, since);
   }
 

@@ -83,14 +83,6 @@ export class Policy {
     this.#setup = setup;
   }
 
-  /** Whether `decide` would admit any read of the principal and have no effect: there are no users, rate quotas or audit log. */
-  isIdle(principal: Principal): boolean {
-    const { machine, auditor } = this.#setup;
-    const isOpen =
-      auditor === null && principal.isCounted && !machine.access.isOn && !machine.quotas.limitsRates;
-    return isOpen && principal.isAuthenticated;
-  }
-
   /** Admits a group of Redis requests at once, if `decide` would admit any request of the principal, and neither count nor audit it. */
   admitsAllRedis(principal: Principal): boolean {
     const { machine, auditor } = this.#setup;

@@ -188,10 +188,6 @@ export class Principal {
     return this.enforcedPermissions?.may(right, key) !== false;
   }
 
-  get isCounted(): boolean {
-    return this.#isCounted;
-  }
-
   /** Counts the client, once, among those that enabling authentication would lock out. */
   count(): void {
     if (this.#isCounted) return;
