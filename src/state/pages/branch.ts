@@ -1,8 +1,9 @@
 import { Malformed, type Writer } from '../../api/redis/encoding.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import type { ByteReader } from './byte-reader.ts';
+import type { CachedPage, Undo } from './cached-page.ts';
 
-/** A branch's entry for a subtree. It is never modified, because copies of the branch share it. */
+/** A branch's entry for a subtree. */
 export interface Child {
   readonly page: number;
   readonly count: number;
@@ -13,36 +14,44 @@ export interface Child {
 const isEncodable = (value: number): boolean => value >= 0 && value <= Number.MAX_SAFE_INTEGER;
 
 /** Damaged counts can lead to numbers that have no encoding. A cached branch must not differ from the stored one even then. */
-export function childOf(page: number, count: number, bytes: number): Child {
-  if (!isEncodable(page) || !isEncodable(count)) throw new Malformed();
-  return { page, count, bytes: bytes >= 0 && isEncodable(bytes + 1) ? bytes : NaN };
+function checked(value: number): number {
+  if (!isEncodable(value)) throw new Malformed();
+  return value;
 }
 
-/** The approximate memory of a branch's objects, and of one entry besides its key. */
-const OVERHEAD_BYTES = { branch: 256, entry: 136 } as const;
+const sizeOrNaN = (bytes: number): number => (bytes >= 0 && isEncodable(bytes + 1) ? bytes : NaN);
 
-/** A decoded branch of a tree. It shares its arrays with its copies until it changes them. */
+/** The approximate memory of a branch's objects, and of one entry besides its key. */
+const OVERHEAD_BYTES = { branch: 384, entry: 96 } as const;
+
+/** The numbers of a `Child`. */
+const FIELDS = 3;
+
+/** A decoded branch of a tree. */
 export class Branch {
   readonly isLeaf = false;
   /** 0 for an inline root. */
   page = 0;
+  /** Null unless the page cache has this node. Every change must first call its `record` or `restore`. */
+  cached: CachedPage | null = null;
   /** The size of the keys. */
   ownBytes: number;
+  /** Copies of the branch share this array and the next. */
   #keys: readonly string[];
   /** The `headOf` each key. A search compares these first, because each string is a miss in the processor's cache. */
   #heads: readonly number[];
-  #children: Child[];
-  #isShared = false;
+  /** The page, count and bytes of each child. */
+  readonly #numbers: number[];
 
   constructor(
-    keys: readonly string[],
-    children: Child[],
+    keys: readonly string[] = [],
+    numbers: number[] = [],
     ownBytes = sizeOf(keys),
     heads: readonly number[] = keys.map(headOf),
   ) {
     this.#keys = keys;
     this.#heads = heads;
-    this.#children = children;
+    this.#numbers = numbers;
     this.ownBytes = ownBytes;
   }
 
@@ -50,24 +59,23 @@ export class Branch {
   static decode(reader: ByteReader, page: number, hasSizes: boolean): Branch {
     const text = textOf(reader.bytes);
     const keys: string[] = [];
-    const children: Child[] = [];
+    const numbers: number[] = [];
     for (let left = reader.number(); left > 0; left--) {
       const keyBytes = reader.skipText();
       keys.push(text.slice(reader.at - keyBytes, reader.at));
-      children.push(childOf(reader.number(), reader.number(), hasSizes ? reader.number() - 1 : NaN));
+      numbers.push(reader.number(), reader.number(), hasSizes ? sizeOrNaN(reader.number() - 1) : NaN);
     }
-    const branch = new Branch(keys, children);
+    const branch = new Branch(keys, numbers);
     branch.page = page;
     return branch;
   }
 
   get length(): number {
-    return this.#children.length;
+    return this.#keys.length;
   }
 
-  /** Valid until the branch changes. */
-  get children(): readonly Child[] {
-    return this.#children;
+  get children(): Child[] {
+    return this.#keys.map((_, at) => this.childAt(at));
   }
 
   /** The approximate memory that the branch takes. */
@@ -78,10 +86,10 @@ export class Branch {
   encode(writer: Writer): void {
     writer.number(this.length);
     for (let at = 0; at < this.length; at++) {
-      const { page, count, bytes } = this.childAt(at);
+      const bytes = this.bytesAt(at);
       writer.text(this.keyAt(at));
-      writer.number(page);
-      writer.number(count);
+      writer.number(this.pageAt(at));
+      writer.number(this.countAt(at));
       writer.number(bytes >= 0 ? bytes + 1 : 0);
     }
   }
@@ -91,7 +99,22 @@ export class Branch {
   }
 
   childAt(at: number): Child {
-    return this.#children[at] as Child;
+    return { page: this.pageAt(at), count: this.countAt(at), bytes: this.bytesAt(at) };
+  }
+
+  pageAt(at: number): number {
+    const page = this.#numbers[FIELDS * at];
+    // Only a damaged branch is empty.
+    if (page === undefined) throw new TypeError('a branch has no child at this position');
+    return page;
+  }
+
+  countAt(at: number): number {
+    return this.#numbers[FIELDS * at + 1] as number;
+  }
+
+  bytesAt(at: number): number {
+    return this.#numbers[FIELDS * at + 2] as number;
   }
 
   /** The position of the child to which a key belongs. */
@@ -108,27 +131,35 @@ export class Branch {
     return low - 1;
   }
 
-  setChild(at: number, child: Child): void {
-    this.#ownChildren()[at] = child;
+  setChild(at: number, page: number, count: number, bytes: number): void {
+    const numbers = this.#numbers;
+    const oldPage = this.pageAt(at);
+    this.cached?.record(new ChildUndo(at, oldPage, this.countAt(at), this.bytesAt(at)));
+    numbers[FIELDS * at] = checked(page);
+    numbers[FIELDS * at + 1] = checked(count);
+    numbers[FIELDS * at + 2] = sizeOrNaN(bytes);
   }
 
-  insert(at: number, key: string, child: Child): void {
+  insert(at: number, key: string, { page, count, bytes }: Child): void {
+    this.cached?.restore();
+    this.#numbers.splice(FIELDS * at, 0, checked(page), checked(count), sizeOrNaN(bytes));
     this.#keys = this.#keys.toSpliced(at, 0, key);
     this.#heads = this.#heads.toSpliced(at, 0, headOf(key));
-    this.#ownChildren().splice(at, 0, child);
     this.ownBytes += key.length;
   }
 
   remove(at: number): void {
+    this.cached?.restore();
     this.ownBytes -= this.keyAt(at).length;
     this.#keys = this.#keys.toSpliced(at, 1);
     this.#heads = this.#heads.toSpliced(at, 1);
-    this.#ownChildren().splice(at, 1);
+    this.#numbers.splice(FIELDS * at, FIELDS);
   }
 
   /** Moves the entries from this position on to a new branch. */
   splitOff(at: number): Branch {
-    const right = new Branch(this.#keys.slice(at), this.#ownChildren().splice(at));
+    this.cached?.restore();
+    const right = new Branch(this.#keys.slice(at), this.#numbers.splice(FIELDS * at));
     this.#keys = this.#keys.slice(0, at);
     this.#heads = this.#heads.slice(0, at);
     this.ownBytes -= right.ownBytes;
@@ -139,23 +170,35 @@ export class Branch {
   joined(right: Branch, bound: string): Branch {
     if (right.length === 0) throw new Malformed();
     const keys = this.#keys.concat(bound, right.#keys.slice(1));
-    const joined = new Branch(keys, this.#children.concat(right.#children));
+    const joined = new Branch(keys, this.#numbers.concat(right.#numbers));
     joined.page = this.page;
     return joined;
   }
 
   /** Returns a branch with the same entries. Changes of either do not affect the other. */
   copy(): Branch {
-    const copy = new Branch(this.#keys, this.#children, this.ownBytes, this.#heads);
+    const copy = new Branch(this.#keys, this.#numbers.slice(), this.ownBytes, this.#heads);
     copy.page = this.page;
-    copy.#isShared = this.#isShared = true;
     return copy;
   }
+}
 
-  #ownChildren(): Child[] {
-    if (this.#isShared) this.#children = this.#children.slice();
-    this.#isShared = false;
-    return this.#children;
+class ChildUndo implements Undo {
+  previous: Undo | null = null;
+  readonly #at: number;
+  readonly #page: number;
+  readonly #count: number;
+  readonly #bytes: number;
+
+  constructor(at: number, page: number, count: number, bytes: number) {
+    this.#at = at;
+    this.#page = page;
+    this.#count = count;
+    this.#bytes = bytes;
+  }
+
+  applyTo(branch: Branch): void {
+    branch.setChild(this.#at, this.#page, this.#count, this.#bytes);
   }
 }
 

@@ -1,4 +1,4 @@
-/** The memory of leaves. Each change of a page copies its leaf, and allocating a buffer costs several times as much as that copy. */
+/** The memory of leaves. A leaf is copied when it grows or is split, and allocating a buffer costs several times as much as that copy. */
 
 export interface LeafMemory {
   readonly bytes: Uint8Array;

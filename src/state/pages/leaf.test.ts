@@ -37,7 +37,7 @@ test('a leaf agrees with an array, and its changes never reach an earlier copy',
   let leaf = new Leaf();
   let model: Entry[] = [];
   for (let step = 0; step < 1_000; step++) {
-    const [before, copy] = [[...model], prng.chance(0.3) ? leaf.lastingCopy() : null];
+    const [before, copy] = [[...model], prng.chance(0.3) ? leaf.copy() : null];
     const at = prng.below(model.length + 1);
     const entry: Entry = [draw(), draw()];
     const choice = at === model.length ? 0 : prng.below(9);

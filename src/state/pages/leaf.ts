@@ -1,6 +1,7 @@
-import { copyBytes, Malformed, writeChars, type Writer } from '../../api/redis/encoding.ts';
+import { copyBytes, Malformed, Reader, writeChars, type Writer } from '../../api/redis/encoding.ts';
 import { textOfPart } from '../../base/byte-strings.ts';
 import type { ByteReader } from './byte-reader.ts';
+import type { CachedPage, Undo } from './cached-page.ts';
 import { allocate, newStarts, recycle, REUSED_BYTES_MAX, type LeafMemory } from './leaf-memory.ts';
 
 const NO_MEMORY: LeafMemory = {
@@ -15,17 +16,22 @@ const VALUE_BYTES_MAX = 4 * 1024;
 /** The usual size of a leaf when it is split. */
 const FULL_BYTES = 4_608;
 
+/** A leaf that has outgrown its memory gets space to grow this many times more, because it probably will. */
+const GROWTH_STEPS = 8;
+
 /** The approximate memory of a leaf's objects, and of one offset. */
-const OVERHEAD_BYTES = { leaf: 512, entry: 12 } as const;
+const OVERHEAD_BYTES = { leaf: 640, entry: 12 } as const;
 
 /**
- * A leaf of a tree, which is searched and edited in its encoded form (`node.ts`). It can share its memory with the storage or with
- * other leaves, and then copies it before its first change.
+ * A leaf of a tree, which is searched and edited in its encoded form (`node.ts`). A decoded leaf shares its memory with the storage,
+ * and copies it before its first change.
  */
 export class Leaf {
   readonly isLeaf = true;
   /** 0 for an inline root. */
   page = 0;
+  /** Null unless the page cache has this node. Every change must first call its `record` or `restore`. */
+  cached: CachedPage | null = null;
   length = 0;
   /** The size of the keys and values. */
   ownBytes = 0;
@@ -74,6 +80,11 @@ export class Leaf {
   /** The approximate memory that the leaf takes, unless it `holdsStrings`. */
   get memoryBytes(): number {
     return OVERHEAD_BYTES.leaf + OVERHEAD_BYTES.entry * this.length + this.#memory.bytes.length;
+  }
+
+  /** Whether `recycle` has any effect. */
+  get isReusable(): boolean {
+    return this.#memory.isReusable;
   }
 
   encode(writer: Writer): void {
@@ -172,6 +183,7 @@ export class Leaf {
 
   /** Moves the entries from this position on to a new leaf. */
   splitOff(at: number): Leaf {
+    this.cached?.restore();
     const right = new Leaf();
     right.#moveTo(allocate(this.#startOf(this.length) - this.#startOf(at), true));
     right.#append(this, at);
@@ -200,26 +212,26 @@ export class Leaf {
     copy.ownBytes = this.ownBytes;
     copy.#memory = this.#memory;
     copy.#large = this.#large;
-    this.#isShared = true;
+    copy.#moveTo(allocate(this.#encodedBytes, true));
     return copy;
   }
 
-  /** Like `copy`, but the result can be held for long, and `recycle` can be called on it. */
-  lastingCopy(): Leaf {
+  /** Moves the leaf to memory that can be held for long, unless it has such memory. */
+  makeLasting(): void {
     const { bytes, isReusable } = this.#memory;
     if (this.#isShared || (!isReusable && bytes.length <= REUSED_BYTES_MAX))
       this.#moveTo(allocate(this.#encodedBytes, true));
-    return this.copy();
   }
 
-  /** Makes the leaf independent of the bytes that it was decoded from, and of its copies. */
+  /** Makes the leaf independent of the bytes that it was decoded from. */
   unshare(): void {
     if (this.#isShared && this.length > 0) this.#moveTo(allocate(this.#encodedBytes, false));
   }
 
-  /** Lets other leaves use the memory. Neither this leaf nor a copy that is still unchanged may be used afterwards. */
+  /** Lets other leaves use the memory. This leaf must not be used afterwards. */
   recycle(): void {
     recycle(this.#memory);
+    this.#memory = NO_MEMORY;
   }
 
   get #encodedBytes(): number {
@@ -254,6 +266,7 @@ export class Leaf {
 
   #put(at: number, removed: number, key: string, value: string): void {
     const isLarge = value.length > VALUE_BYTES_MAX;
+    if (isLarge || key.length > REUSED_BYTES_MAX) this.cached?.restore();
     const large =
       isLarge || this.#large !== null ? this.#allLarge.toSpliced(at, removed, isLarge ? value : '') : null;
     const small = isLarge ? '' : value;
@@ -266,13 +279,16 @@ export class Leaf {
 
   /** Replaces entries with the space for no or one new entry. */
   #resize(at: number, removed: number, added: 0 | 1, addedBytes: number): void {
+    if (!(at >= 0 && at + removed <= this.length)) throw new Malformed();
+    if (this.cached !== null) this.#recordUndo(this.cached, at, removed, added);
     for (let each = at; each < at + removed; each++) this.ownBytes -= this.#ownBytesAt(each);
     const growth = addedBytes - (this.#startOf(at + removed) - this.#startOf(at));
     const neededBytes = this.#encodedBytes + Math.max(0, growth);
     if (this.#isShared) this.#moveTo(allocate(neededBytes, this.page !== 0));
-    // A leaf that a request changes again will probably be filled.
-    else if (neededBytes > this.#memory.bytes.length)
-      this.#moveTo(allocate(Math.max(neededBytes, Math.min(2 * neededBytes, FULL_BYTES)), this.page !== 0));
+    else if (neededBytes > this.#memory.bytes.length) {
+      const expectedBytes = Math.min(neededBytes + GROWTH_STEPS * growth, FULL_BYTES);
+      this.#moveTo(allocate(Math.max(neededBytes, expectedBytes), this.page !== 0));
+    }
     const { bytes, starts } = this.#memory;
     const { length } = this;
     const rest = starts[at + removed] as number;
@@ -284,6 +300,13 @@ export class Leaf {
       for (let each = at + removed; each <= length; each++)
         starts[each + shift] = (starts[each] as number) + growth;
     this.length += shift;
+  }
+
+  #recordUndo(cached: CachedPage, at: number, removed: number, added: number): void {
+    const { bytes } = this.#memory;
+    if (this.#large !== null || bytes.length > REUSED_BYTES_MAX) return cached.restore();
+    const entries = removed === 0 ? '' : textOfPart(bytes, this.#startOf(at), this.#startOf(at + removed));
+    cached.record(new EntriesUndo(at, added, entries));
   }
 
   /** Copies the entries to the start of other memory, which only this leaf uses. */
@@ -311,6 +334,26 @@ export class Leaf {
       starts[++this.length] = end + source.#startOf(at + 1) - first;
       this.ownBytes += source.#ownBytesAt(at);
     }
+  }
+}
+
+class EntriesUndo implements Undo {
+  previous: Undo | null = null;
+  readonly #at: number;
+  readonly #added: number;
+  /** The entries that the edit has removed, in their encoded form. */
+  readonly #removed: string;
+
+  constructor(at: number, added: number, removed: string) {
+    this.#at = at;
+    this.#added = added;
+    this.#removed = removed;
+  }
+
+  applyTo(leaf: Leaf): void {
+    leaf.remove(this.#at, this.#added);
+    const reader = new Reader(this.#removed);
+    for (let at = this.#at; !reader.isAtEnd; at++) leaf.insert(at, reader.text(), reader.text());
   }
 }
 

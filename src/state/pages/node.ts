@@ -12,7 +12,7 @@
  * (`branch.ts`) are decoded: they are few enough to be cached, and a search by index reads most of their numbers.
  */
 import type { Writer } from '../../api/redis/encoding.ts';
-import { Branch, childOf, type Child } from './branch.ts';
+import { Branch, type Child } from './branch.ts';
 import type { ByteReader } from './byte-reader.ts';
 import { Leaf } from './leaf.ts';
 
@@ -27,7 +27,7 @@ export type Node = Leaf | Branch;
 export function countOf(node: Node, length = node.length): number {
   if (node.isLeaf) return length;
   let count = 0;
-  for (let at = 0; at < length; at++) count += node.childAt(at).count;
+  for (let at = 0; at < length; at++) count += node.countAt(at);
   return count;
 }
 
@@ -36,11 +36,19 @@ export const workingBytesOf = ({ ownBytes, length }: Node): number =>
   ownBytes + ENTRY_OVERHEAD_BYTES * length;
 
 /** The total size of the keys and values in or below a node, or NaN if that is unknown. */
-export const bytesBelow = (node: Node): number =>
-  node.isLeaf ? node.ownBytes : node.children.reduce((sum, { bytes }) => sum + bytes, 0);
+export function bytesBelow(node: Node): number {
+  if (node.isLeaf) return node.ownBytes;
+  let bytes = 0;
+  for (let at = 0; at < node.length; at++) bytes += node.bytesAt(at);
+  return bytes;
+}
 
 /** The entry that a node has in its parent. */
-export const childFor = (node: Node): Child => childOf(node.page, countOf(node), bytesBelow(node));
+export const childFor = (node: Node): Child => ({
+  page: node.page,
+  count: countOf(node),
+  bytes: bytesBelow(node),
+});
 
 export function encodeNode(writer: Writer, node: Node): void {
   writer.number(node.isLeaf ? KIND.leaf : KIND.branch);

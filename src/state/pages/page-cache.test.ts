@@ -8,7 +8,6 @@ import { createPrng, type Prng } from '../../base/prng.ts';
 import { checkState } from '../saved/check-state.ts';
 import { MemoryStorage } from '../values/memory-storage.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
-import { Leaf } from './leaf.ts';
 
 const ALL = { start: '\0', end: '\u00ff' };
 const READS = ['HGETALL h', 'LRANGE l 0 -1', 'ZRANGE z 0 -1 WITHSCORES', 'XRANGE x - +'].map(wordsOf);
@@ -139,20 +138,4 @@ test('a save in small steps ends although each batch changes more pages than a s
   for (; !machine.save(10_000); change()) assert(++steps < 20);
   assert(steps > 2);
   assert.equal(checkState(storage).stateHash, machine.stateHash());
-});
-
-test('a copy of a cached leaf stays intact until the batch ends, however often its page is written', () => {
-  const { pages } = new Redis().opened.machine.internals.redis;
-  const leaf = Object.assign(new Leaf(), { page: 1 });
-  leaf.insert(0, 'key', '');
-  const copies = new Map<string, Leaf>();
-  for (let step = 10; step < 40; step++) {
-    leaf.replace(0, 'key', String(step));
-    pages.write(1, 1, leaf);
-    if (step % 5 === 0) copies.set(String(step), pages.cached(1, 1) as Leaf);
-  }
-  assert.deepEqual(
-    Array.from(copies.values(), (copy) => copy.valueAt(0)),
-    [...copies.keys()],
-  );
 });

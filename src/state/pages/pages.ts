@@ -21,15 +21,18 @@ import { defaultKvOptions } from '../options.ts';
 import type { StateHash } from '../format/state-hash.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 import { Malformed, Writer } from '../../api/redis/encoding.ts';
-import type { Branch } from './branch.ts';
 import { ByteReader } from './byte-reader.ts';
+import type { CachedPage } from './cached-page.ts';
+import { REUSED_BYTES_MAX } from './leaf-memory.ts';
 import { decodeNode, encodeNode, KIND, type Node } from './node.ts';
-import { PageCache, type CachedPage } from './page-cache.ts';
+import { PageCache } from './page-cache.ts';
 
 export const CRC_BYTES = 4;
 /** Removing this much takes about as long as the write that caused it. */
 const REMOVED_AT_ONCE_BYTES = 64 * 1024;
 const REMOVED_PER_BATCH = { pages: 1_000, bytes: 4 * 1024 * 1024 } as const;
+/** Of this many leaves that are read, one is cached. A hot leaf is soon among them, and a scan copies few. */
+const READS_PER_CACHED_LEAF = 8;
 
 /** The bytes that the removal of a record reads, including the pages that are removed with it. */
 export function removedBytes(record: Uint8Array): number {
@@ -44,6 +47,9 @@ export const PAGE_KEY_BYTES = 17;
 
 /** The pages of strings (`string-pages.ts`) have numbers that no tree reaches, so a key alone distinguishes them. */
 export const FIRST_STRING_PAGE = 2 ** 48;
+
+/** Only a damaged tree refers to other pages. */
+const isTreePage = (page: number): boolean => page > 0 && page < FIRST_STRING_PAGE;
 
 export const collectionOfPage = (key: StateKey): number => parseSortableNumber(key, 1);
 
@@ -66,11 +72,14 @@ function encodePage(node: Node): Uint8Array {
   return bytes;
 }
 
+export const decodePage = (bytes: Uint8Array, page: number): Node =>
+  decodeNode(new ByteReader(bytes, CRC_BYTES), page);
+
 /** The pages that a stored page refers to: none for a leaf, or for a page that is missing or malformed. */
 export function childrenOfPage(bytes: Uint8Array | undefined): number[] {
   if (bytes === undefined || bytes[CRC_BYTES] === KIND.leaf) return [];
   try {
-    const node = decodeNode(new ByteReader(bytes, CRC_BYTES), 0);
+    const node = decodePage(bytes, 0);
     return node.isLeaf ? [] : node.children.map(({ page }) => page);
   } catch (error) {
     if (error instanceof Malformed) return [];
@@ -104,9 +113,10 @@ export interface PageHistory {
   noteEdit(id: number): void;
 }
 
+/** For a saved state, which is only read. */
 const DEFAULT_OPTIONS: PageOptions = {
   workingSetBytes: () => defaultKvOptions.workingSetBytes,
-  unwrittenPageBytesMax: defaultKvOptions.unwrittenPageBytesMax,
+  unwrittenPageBytesMax: 0,
 };
 
 const checksumBytes = /* @__PURE__ */ new Uint8Array(CRC_BYTES);
@@ -126,11 +136,12 @@ export class PageStore {
   /** The number of discarded collections and detached subtrees that still have pages. */
   discardedCount = 0;
   history: PageHistory | null = null;
-  /** The memory that unwritten pages can take between batches. With 0, the storage has all pages after each batch. */
+  /** The memory that unwritten pages and written leaves can take between batches. With 0, the storage has all pages after each batch. */
   #unwrittenBytesMax: number;
   /** A lower limit while a checkpoint is being prepared, so that new writes cannot keep `save` from finishing. */
   #savingBytesMax = Infinity;
   #cache = new PageCache();
+  #leafReads = 0;
   /** The pages of this batch whose memory the cache cannot count. */
   readonly #due: (readonly [id: number, page: number])[] = [];
 
@@ -149,20 +160,24 @@ export class PageStore {
     return this.#workingSetBytes();
   }
 
-  /** Returns a copy of a committed node, if it is cached. The copy is valid until `endBatch`. */
-  cached(id: number, page: number): Node | undefined {
-    return this.#cache.copyOf(id, page);
+  cached(id: number, page: number): CachedPage | undefined {
+    return this.#cache.get(id, page);
   }
 
-  /** Caches a branch that has just been read. */
-  cacheBranch(id: number, branch: Branch): void {
-    this.#cache.addBranch(id, branch.copy());
-  }
-
-  /** Returns the encoded node of a page that is not `cached`, or undefined if the page does not exist. */
-  read(id: number, page: number): Uint8Array | undefined {
-    this.#flushPage(id, page);
-    return this.#storage.get(pageKey(id, page))?.subarray(CRC_BYTES);
+  /** Decodes a page that is not `cached`, or returns undefined if it does not exist. If `canCache`, the result can be a borrowed node. */
+  read(id: number, page: number, canCache: boolean): Node | undefined {
+    const bytes = this.#storage.get(pageKey(id, page));
+    if (bytes === undefined) return undefined;
+    const node = decodePage(bytes, page);
+    if (!canCache || !isTreePage(page)) return node;
+    if (node.isLeaf) {
+      const fits = bytes.length <= REUSED_BYTES_MAX && this.#cache.unwrittenBytes < this.#unwrittenBytesMax;
+      if (!fits || node.holdsStrings || ++this.#leafReads % READS_PER_CACHED_LEAF !== 0) return node;
+      node.makeLasting();
+    }
+    this.#cache.add(id, node, readUint32(bytes, 0)).lend();
+    this.#cache.evict(this.#unwrittenBytesMax);
+    return node;
   }
 
   /** Returns a page that only `replace` writes, with its checksum. */
@@ -170,16 +185,19 @@ export class PageStore {
     return this.#storage.get(key);
   }
 
-  /** Commits a copy of a node, or removes the page if `node` is null. */
+  /** Commits a node, which the caller must not use afterwards, or removes the page if `node` is null. */
   write(id: number, page: number, node: Node | null): void {
-    // Only a damaged tree has the page numbers of strings. The history keeps those pages, so they must be stored at a fixed time.
-    if (node === null || page >= FIRST_STRING_PAGE)
-      return this.replace(pageKey(id, page), node && encodePage(node));
-    const cached = this.#cache.get(id, page);
-    const copy = node.isLeaf ? node.lastingCopy() : node.copy();
-    if (copy.isLeaf && copy.holdsStrings) this.#due.push([id, page]);
-    if (cached?.isWritten === false) this.#cache.change(cached, copy, node);
-    else this.#cache.addUnwritten(id, copy, this.#storedChecksum(pageKey(id, page)));
+    // The history keeps the pages of strings, so they must be stored at a fixed time.
+    if (node === null || !isTreePage(page)) return this.replace(pageKey(id, page), node && encodePage(node));
+    if (node.isLeaf) {
+      node.makeLasting();
+      if (node.holdsStrings) this.#due.push([id, page]);
+    }
+    const cache = this.#cache;
+    cache.change(
+      node.cached ?? cache.get(id, page) ?? cache.add(id, node, this.#storedChecksum(pageKey(id, page))),
+      node,
+    );
   }
 
   /** Call this once for each transaction that changes pages of an existing collection, after it has committed. */
@@ -197,10 +215,11 @@ export class PageStore {
     this.#list(detachedKey(id, page), Uint8Array.of(height));
   }
 
-  /** Stores the pages that exceed the cache. This invalidates all loaded nodes, so only their owner, `BatchCache`, calls it. */
+  /** Stores the pages that exceed the cache. This invalidates all loaded nodes, so call it only between requests. */
   endBatch(): void {
     if (this.#due.length > 0) for (const [id, page] of this.#due.splice(0)) this.#flushPage(id, page);
     this.#writeDownTo(Math.min(this.#unwrittenBytesMax, this.#savingBytesMax));
+    this.#cache.evict(this.#unwrittenBytesMax);
     this.#cache.recycle();
   }
 
@@ -239,8 +258,8 @@ export class PageStore {
 
   /** Makes the state hash cover the unwritten pages. It does not use the storage. */
   updateHash(): void {
-    for (const cached of this.#cache.unhashed)
-      this.#encodeAndHash(pageKey(cached.id, cached.node.page), cached);
+    for (let cached = this.#cache.oldestUnwritten; cached !== null; cached = cached.newer)
+      if (!cached.isHashed) this.#encodeAndHash(pageKey(cached.id, cached.page), cached);
   }
 
   replace(key: StateKey, bytes: Uint8Array | null, isCold = false): void {
@@ -291,26 +310,23 @@ export class PageStore {
 
   /** Stores the pages that have been unwritten for longest, until the rest take at most this much memory. */
   #writeDownTo(bytesMax: number): void {
-    if (this.#cache.unwrittenBytes <= bytesMax) return;
-    for (const cached of this.#cache.unwritten) {
-      this.#store(cached);
-      if (this.#cache.unwrittenBytes <= bytesMax) return;
-    }
+    const cache = this.#cache;
+    while (cache.unwrittenBytes > bytesMax) this.#store(cache.oldestUnwritten as CachedPage);
   }
 
   #store(cached: CachedPage): void {
-    const { id, node } = cached;
-    const key = pageKey(id, node.page);
+    const key = pageKey(cached.id, cached.page);
     this.#storage.put(key, this.#encodeAndHash(key, cached));
-    this.#cache.remove(cached);
-    if (!node.isLeaf) this.cacheBranch(id, node);
+    this.#cache.written(cached);
+    this.#cache.evict(this.#unwrittenBytesMax);
   }
 
   #encodeAndHash(key: StateKey, cached: CachedPage): Uint8Array {
-    const bytes = encodePage(cached.node);
+    const bytes = encodePage(cached.committed);
     const checksum = readUint32(bytes, 0);
     this.#rehash(key, cached.checksum, checksum);
-    this.#cache.hashed(cached, checksum);
+    cached.checksum = checksum;
+    cached.isHashed = true;
     return bytes;
   }
 

@@ -1,6 +1,6 @@
 /**
- * Owns what consecutive Redis requests of a batch share: their decoded keys, and the nodes that those have borrowed from the page
- * cache. The page cache reuses the memory of such nodes, so both must be released together.
+ * Owns what consecutive Redis requests of a batch share: their decoded keys. When it discards them, it also lets the page cache store
+ * the pages that exceed its limit.
  *
  * A request changes the decoded keys in place. They are kept only if it commits and another Redis request follows, so a request that
  * fails needs no cleanup.

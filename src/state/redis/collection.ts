@@ -6,7 +6,8 @@
  *     16  id        u64   names the pages; 0 if there have never been any
  *     24  for a hash with expiring fields, their summary (`format/field-times.ts`); the last page number, `meta`, and the trees (`tree.ts`)
  *
- * Changes stay in this object until `encode` and `writePages`, so a request that fails leaves no trace once the object is dropped.
+ * Changes stay in this object until `encode` and `writePages`, except that cached pages change in place (`pages/cached-page.ts`).
+ * `end` undoes those changes, so a request that fails leaves no trace once the object is dropped.
  * Only a request that outgrows its working set (`working-set.ts`) writes pages earlier, under numbers that nothing stored refers to.
  */
 import { writeUint53 } from '../format/binary.ts';
@@ -14,11 +15,12 @@ import { FIELD_TIMES_BYTES, writeFieldTimes, type FieldTimes } from '../format/f
 import { COLLECTION, collectionId, EXPIRING_HASH, fieldTimesOf, rawValue } from '../format/records.ts';
 import type { CollectionType, StoredType, TimeBase } from '../format/records.ts';
 import { Malformed, Writer } from '../../api/redis/encoding.ts';
-import { CRC_BYTES, pageKey, type PageStore } from '../pages/pages.ts';
+import { decodePage, pageKey, type PageStore } from '../pages/pages.ts';
 import { ByteReader } from '../pages/byte-reader.ts';
-import { decodeNode, ENTRY_OVERHEAD_BYTES, workingBytesOf, type Node } from '../pages/node.ts';
+import { ENTRY_OVERHEAD_BYTES, workingBytesOf, type Node } from '../pages/node.ts';
 import { Tree, type Pages } from './tree.ts';
 import { LimitExceeded } from './aborted.ts';
+import { UsedPages } from './used-pages.ts';
 import { costOfPage, type Work } from './work.ts';
 import type { PageHolder } from './working-set.ts';
 
@@ -27,8 +29,6 @@ const EXPIRING_HASH_TREES = 3;
 
 /** A read-only request cannot spill the pages in which it sorts, so they can take only this share of `redisChangesBytesMax`. */
 const READ_ONLY_SHARE = 3 / 8;
-
-const NO_PAGES: readonly number[] = [];
 
 /** Reads a page of an earlier version that is no longer stored. */
 export type RemovedPages = (key: string) => Uint8Array;
@@ -51,12 +51,12 @@ export class Collection implements Pages, PageHolder {
   #lastCommittedPage = 0;
   readonly #store: PageStore;
   readonly #removed: RemovedPages | undefined;
-  /** Null until there is a page. Most collections never have one. */
-  #nodes: Map<number, Node> | null = null;
-  /** A page that is listed here but not in `#nodes` has been freed. */
-  #changed: Set<number> | null = null;
-  /** The pages that the current request has created or has been charged for, with the value of `#drops` at that time. */
-  #used: Map<number, number> | null = null;
+  /** Null until the current request uses a page. Most collections never have one. */
+  #used: UsedPages | null = null;
+  /** Whether the current request has changed a page, has saved one since the last spill, and has spilled. */
+  #hasChanged = false;
+  #isSpillDue = false;
+  #hasSpilled = false;
   /** The branches that have been cut off with everything below them. */
   #detached: (readonly [page: number, height: number])[] | null = null;
 
@@ -107,7 +107,9 @@ export class Collection implements Pages, PageHolder {
   }
 
   get bytes(): number {
-    return this.trees.reduce((sum, { bytes }) => sum + bytes, this.meta.length);
+    let bytes = this.meta.length;
+    for (const tree of this.trees) bytes += tree.bytes;
+    return bytes;
   }
 
   get workingSetBytes(): number {
@@ -115,80 +117,81 @@ export class Collection implements Pages, PageHolder {
   }
 
   /** The pages that `writePages` will write or remove. */
-  get changedPages(): Iterable<number> {
-    return this.#changed ?? NO_PAGES;
+  get changedPages(): number[] {
+    return this.#used?.all.filter(({ isChanged }) => isChanged).map(({ page }) => page) ?? [];
   }
 
   /** The size of the keys and values in one of `changedPages`, or 0 if the page is new. */
   rewrittenBytesOf(page: number): number {
     if (page > this.#lastCommittedPage) return 0;
-    return this.#nodes?.get(page)?.ownBytes ?? 0;
+    return this.#used?.find(page)?.node?.ownBytes ?? 0;
   }
 
   /** Prepares the decoded collection for another request, which is charged as if it had decoded the record itself. */
   reopen(): this {
-    this.#used = null;
     for (const tree of this.trees) tree.reopen();
     return this;
   }
 
   load(page: number): Node {
-    let node = this.#nodes?.get(page);
-    let isCached = true;
-    if (node === undefined) {
-      node = this.#store.cached(this.id, page);
-      if (node === undefined) {
-        node = this.#read(page);
-        isCached = false;
-        if (!node.isLeaf && this.#removed === undefined) this.#store.cacheBranch(this.id, node);
-      }
-      (this.#nodes ??= new Map()).set(page, node);
-    }
-    const used = (this.#used ??= new Map());
-    const usedAt = used.get(page);
-    if (usedAt === this.drops || this.#changed?.has(page) === true) return node;
-    used.set(page, this.drops);
+    const used = this.#used ?? this.#begin();
+    const use = used.find(page);
+    if (use !== undefined && use.node !== null) return use.node;
+    const cached = this.#store.cached(this.id, page);
+    const node = cached?.lend() ?? this.#read(page, this.#removed === undefined);
+    // Only a damaged tree refers to a page that it has freed.
+    if (use !== undefined) return (use.node = node);
+    used.add(page, node);
     const { length: entries, ownBytes: bytes } = node;
-    this.work.workingSet.loaded(this, workingBytesOf(node));
+    this.work.workingSet.loadedBytes += workingBytesOf(node);
     // A page that the request has dropped costs work again, but earns none.
-    if (usedAt === undefined) this.work.usePage({ isLeaf: node.isLeaf, entries, bytes, isCached });
-    else this.work.charge(costOfPage(entries, bytes));
+    if (used.wasDropped(page)) this.work.charge(costOfPage(entries, bytes));
+    else this.work.usePage({ isLeaf: node.isLeaf, entries, bytes, isCached: cached !== undefined });
     return node;
   }
 
   peek(page: number): Node {
-    return this.#nodes?.get(page) ?? this.#store.cached(this.id, page) ?? this.#read(page);
+    return (
+      this.#used?.find(page)?.node ?? this.#store.cached(this.id, page)?.committed ?? this.#read(page, false)
+    );
   }
 
   save(node: Node): boolean {
     const { workingSet } = this.work;
-    const changed = (this.#changed ??= new Set());
-    const isScheduled = changed.has(node.page);
-    if (!isScheduled) {
-      workingSet.changed(this, node.page === 0 ? 0 : workingBytesOf(node));
-      // A committed page must not be overwritten before the request commits, so it can only be spilled under a new number.
-      if (workingSet.hasSpilled && node.page !== 0 && node.page <= this.#lastCommittedPage) {
-        workingSet.relocated(node.ownBytes);
-        this.free(node);
-      }
-      if (node.page === 0) (this.#used ??= new Map()).set((node.page = ++this.#lastPage), this.drops);
-      changed.add(node.page);
+    const used = this.#used ?? this.#begin();
+    let use = used.find(node.page);
+    if (use?.isChanged === true) {
+      use.node = node;
+      return false;
     }
-    (this.#nodes ??= new Map()).set(node.page, node);
-    return !isScheduled;
+    this.#hasChanged = this.#isSpillDue = true;
+    if (node.page !== 0) workingSet.changedBytes += workingBytesOf(node);
+    // A committed page must not be overwritten before the request commits, so it can only be spilled under a new number.
+    if (workingSet.hasSpilled && node.page !== 0 && node.page <= this.#lastCommittedPage) {
+      workingSet.relocated(node.ownBytes);
+      this.free(node);
+    }
+    if (node.page === 0) use = used.find((node.page = ++this.#lastPage));
+    use ??= used.add(node.page, node);
+    use.node = node;
+    return (use.isChanged = true);
   }
 
   free(node: Node): void {
-    if (node.page !== 0) this.detach(node.page, 0);
+    if (node.page === 0) return;
+    // The node can live on, inline or under another number.
+    node.cached?.restore();
+    this.detach(node.page, 0);
     node.page = 0;
   }
 
   detach(page: number, height: number): void {
-    if (height > 0) (this.#detached ??= []).push([page, height]);
-    else {
-      this.#nodes?.delete(page);
-      (this.#changed ??= new Set()).add(page);
-    }
+    const used = this.#used ?? this.#begin();
+    if (height > 0) return void (this.#detached ??= []).push([page, height]);
+    const use = used.find(page) ?? used.add(page, null);
+    use.node?.cached?.rollBack();
+    use.node = null;
+    use.isChanged = this.#hasChanged = true;
   }
 
   shrink(): void {
@@ -201,37 +204,50 @@ export class Collection implements Pages, PageHolder {
 
   dropUnchanged(): void {
     this.drops++;
-    for (const page of this.#nodes?.keys() ?? [])
-      if (this.#changed?.has(page) !== true) this.#nodes?.delete(page);
+    this.#used?.dropUnchanged();
   }
 
   spill(): void {
-    for (const page of this.#changed ?? []) {
-      if (page <= this.#lastCommittedPage) continue;
-      const node = this.#nodes?.get(page) ?? null;
-      this.#store.spill((this.id ||= ++this.#store.lastId), page, node);
-      if (node !== null) this.work.workingSet.spilled(node.ownBytes);
-      this.#changed?.delete(page);
+    if (!this.#isSpillDue) return;
+    this.#isSpillDue = false;
+    this.#hasSpilled = true;
+    for (const use of this.#used?.all ?? []) {
+      if (!use.isChanged || use.page <= this.#lastCommittedPage) continue;
+      this.#store.spill((this.id ||= ++this.#store.lastId), use.page, use.node);
+      if (use.node !== null) this.work.workingSet.spilled(use.node.ownBytes);
+      use.isChanged = false;
     }
+    this.dropUnchanged();
   }
 
-  removeUncommitted(): void {
-    if (this.id === 0) return;
-    for (let page = this.#lastCommittedPage + 1; page <= this.#lastPage; page++)
-      this.#store.spill(this.id, page, null);
+  end(): void {
+    if (this.#used === null) return;
+    for (const { node } of this.#used.all) node?.cached?.release();
+    if (this.#hasSpilled && this.id !== 0)
+      for (let page = this.#lastCommittedPage + 1; page <= this.#lastPage; page++)
+        this.#store.spill(this.id, page, null);
+    for (const tree of this.trees) tree.close();
+    this.#used = this.#detached = null;
+    this.#hasChanged = this.#isSpillDue = this.#hasSpilled = false;
   }
 
-  #read(page: number): Node {
-    const bytes =
-      this.#store.read(this.id, page) ?? this.#removed?.(pageKey(this.id, page)).subarray(CRC_BYTES);
-    if (bytes === undefined) throw new Malformed();
-    return decodeNode(new ByteReader(bytes), page);
+  #begin(): UsedPages {
+    this.work.workingSet.add(this);
+    return (this.#used = new UsedPages());
+  }
+
+  #read(page: number, canCache: boolean): Node {
+    const node = this.#store.read(this.id, page, canCache);
+    if (node !== undefined) return node;
+    if (this.#removed === undefined) throw new Malformed();
+    return decodePage(this.#removed(pageKey(this.id, page)), page);
   }
 
   /** Returns the value for the record, in the memory of `Writer`. Takes an id if the collection needs its first page. */
   encode(): Uint8Array {
     for (const tree of this.trees) tree.placeRoot();
-    if (this.id === 0 && (this.#nodes?.size ?? 0) > 0) this.id = ++this.#store.lastId;
+    if (this.id === 0 && this.#used?.all.some(({ node }) => node !== null) === true)
+      this.id = ++this.#store.lastId;
     const writer = new Writer(this.#headerBytes);
     writer.number(this.#lastPage);
     writer.text(this.meta);
@@ -246,13 +262,14 @@ export class Collection implements Pages, PageHolder {
 
   /** Call this after `encode`, once the record is committed. */
   writePages(): void {
-    if (this.#changed !== null && this.#lastCommittedPage > 0) this.#store.noteEdit(this.id);
+    if (this.#hasChanged && this.#lastCommittedPage > 0) this.#store.noteEdit(this.id);
     this.#lastCommittedPage = this.#lastPage;
-    if (this.#changed === null) return;
-    for (const page of this.id === 0 ? [] : this.#changed)
-      this.#store.write(this.id, page, this.#nodes?.get(page) ?? null);
-    for (const [page, height] of this.#detached ?? []) this.#store.detach(this.id, page, height);
-    this.#changed = this.#detached = null;
+    if (this.#used === null || !this.#hasChanged) return this.end();
+    for (const { page, node, isChanged } of this.#used.all)
+      if (isChanged && this.id !== 0) this.#store.write(this.id, page, node);
+    if (this.#detached !== null)
+      for (const [page, height] of this.#detached) this.#store.detach(this.id, page, height);
+    this.end();
   }
 
   copy(): Collection {

@@ -5,7 +5,7 @@
  *     tree     entry count; unless 0: total bytes, the root's page number, and for page 0 the root node (`pages/node.ts`)
  */
 import { copyText, Malformed, type Writer } from '../../api/redis/encoding.ts';
-import { Branch, childOf, type Child } from '../pages/branch.ts';
+import { Branch, type Child } from '../pages/branch.ts';
 import type { ByteReader } from '../pages/byte-reader.ts';
 import { Leaf } from '../pages/leaf.ts';
 import { bytesBelow, childFor, countOf, decodeInlineRoot, encodeNode } from '../pages/node.ts';
@@ -74,16 +74,22 @@ export class Tree {
     this.reopen();
   }
 
-  /** Starts a request: charges for an inline root, and makes the next access load any other root. */
+  /** Starts a request, and charges for an inline root. */
   reopen(): void {
     this.#found = null;
+    if (this.rootPage !== 0 || this.count === 0) return;
+    this.#pages.work.earnData(this.count, 0);
+    this.#pages.work.charge(COST.element * this.count);
+  }
+
+  /** Ends a request that has used pages. The tree keeps none of them. */
+  close(): void {
+    this.#found = null;
     const root = this.#storedRoot;
-    if (typeof root === 'number' || this.count === 0) return;
-    if (root.page !== 0) this.#storedRoot = root.page;
-    else {
-      this.#pages.work.earnData(this.count, 0);
-      this.#pages.work.charge(COST.element * this.count);
-    }
+    if (typeof root === 'number') return;
+    // In a damaged tree, the root can have entries although the count is 0. Such a root is not stored.
+    if (this.count === 0 && (root.page !== 0 || root.length > 0)) this.#storedRoot = new Leaf();
+    else if (root.page !== 0) this.#storedRoot = root.page;
   }
 
   /** Moves the root into or out of a page. It charges no work, because the request can no longer be aborted. */
@@ -256,7 +262,7 @@ export class Tree {
   }
 
   #child(branch: Branch, at: number): Node {
-    return this.#pages.load(branch.childAt(at).page);
+    return this.#pages.load(branch.pageAt(at));
   }
 
   /** Descends to the first entry whose key is at least this one, or to the end of the leaf where it belongs. */
@@ -287,7 +293,7 @@ export class Tree {
       if (node.isLeaf) return { leaf: node, at: key === null ? left : node.search(key), above };
       let at = 0;
       if (key !== null) at = node.search(key);
-      else while (at < node.length - 1 && left >= node.childAt(at).count) left -= node.childAt(at++).count;
+      else while (at < node.length - 1 && left >= node.countAt(at)) left -= node.countAt(at++);
       above = { node, at, above };
       node = this.#child(node, at);
     }
@@ -329,11 +335,12 @@ export class Tree {
     for (let step = path.above; step !== null; step = step.above) {
       const { node: parent, at } = step;
       const parentLength = parent.length;
-      const old = parent.childAt(at);
+      const oldCount = parent.countAt(at);
+      const oldBytes = parent.bytesAt(at);
       this.#save(node);
       // An entry of release 3 gets its size as soon as the sizes below it are known.
-      const size = Number.isNaN(old.bytes) ? bytesBelow(node) : old.bytes + bytes;
-      parent.setChild(at, childOf(node.page, old.count + growth, size));
+      const size = Number.isNaN(oldBytes) ? bytesBelow(node) : oldBytes + bytes;
+      parent.setChild(at, node.page, oldCount + growth, size);
       if (node.length === 0) {
         this.#pages.free(node);
         parent.remove(at);
@@ -381,7 +388,7 @@ export class Tree {
         const child = this.#child(node, at);
         this.#cut(child, height - 1, first, end, cut);
         this.#save(child);
-        node.setChild(at, childFor(child));
+        node.setChild(at, child.page, countOf(child), bytesBelow(child));
         if (child.length < ENTRIES_MIN) shortened.unshift(at);
         at++;
       }
@@ -407,7 +414,9 @@ export class Tree {
     if (isSmall) return;
     while (isOverfull(root, root.isLeaf ? ROOT_ENTRIES_MAX : ENTRIES_MAX)) {
       this.#save(root);
-      root = new Branch([''], [childOf(root.page, this.count, this.bytes)]);
+      const { page } = root;
+      root = new Branch();
+      root.insert(0, '', { page, count: this.count, bytes: this.bytes });
       this.#split(root, 0, edge);
     }
     while (!root.isLeaf && root.length <= 1) {
@@ -425,7 +434,7 @@ export class Tree {
     const right = left.splitOff(cut);
     this.#save(right);
     const [whole, moved] = [parent.childAt(at), childFor(right)];
-    parent.setChild(at, childOf(whole.page, whole.count - moved.count, bytesBelow(left)));
+    parent.setChild(at, whole.page, whole.count - moved.count, bytesBelow(left));
     parent.insert(at + 1, bound, moved);
     if (isOverfull(right, ENTRIES_MAX)) this.#split(parent, at + 1, null);
     if (isOverfull(left, ENTRIES_MAX)) this.#split(parent, at, null);
@@ -441,10 +450,7 @@ export class Tree {
       if (merged === null) continue;
       this.#save(merged);
       this.#pages.free(right);
-      parent.setChild(
-        at,
-        childOf(merged.page, parent.childAt(at).count + countOf(right), bytesBelow(merged)),
-      );
+      parent.setChild(at, merged.page, parent.countAt(at) + countOf(right), bytesBelow(merged));
       return parent.remove(at + 1);
     }
   }

@@ -9,10 +9,10 @@ import { TooManyChanges } from './aborted.ts';
 /** A collection, as far as its memory is concerned. */
 export interface PageHolder {
   dropUnchanged(): void;
-  /** Stores the changed pages that no committed page refers to. They count as unchanged afterwards. */
+  /** If it has saved a page since the last spill: stores the changed pages that no committed page refers to, and drops them. */
   spill(): void;
-  /** Removes the spilled pages, unless the collection has been committed since. */
-  removeUncommitted(): void;
+  /** Releases its pages. Unless the collection has been committed, this undoes their changes and removes the spilled ones. */
+  end(): void;
 }
 
 /** The limit for unchanged pages, as a share of that for changed ones. */
@@ -35,23 +35,14 @@ export class WorkingSet {
   relocatedBytes = 0;
   /** The approximate memory of the pages that have been loaded since they were last dropped. */
   loadedBytes = 0;
-  /** The collections that have gained nodes since they last dropped them, and since they last spilled. */
-  #loaders: Set<PageHolder> | null = null;
-  #changers: Set<PageHolder> | null = null;
-  #spillers: Set<PageHolder> | null = null;
+  hasSpilled = false;
+  /** The collections that have used pages, in the order in which they began. */
+  #holders: PageHolder[] | null = null;
 
-  get hasSpilled(): boolean {
-    return this.#spillers !== null;
-  }
-
-  loaded(holder: PageHolder, bytes: number): void {
-    (this.#loaders ??= new Set()).add(holder);
-    this.loadedBytes += bytes;
-  }
-
-  changed(holder: PageHolder, bytes: number): void {
-    (this.#changers ??= new Set()).add(holder);
-    this.changedBytes += bytes;
+  /** Call this once per request for each holder. */
+  add(holder: PageHolder): void {
+    if (this.#holders === null) this.#holders = [holder];
+    else this.#holders.push(holder);
   }
 
   spilled(pageBytes: number): void {
@@ -67,28 +58,23 @@ export class WorkingSet {
   /** Call this only between operations on trees. */
   shrink(bytesMax: number): void {
     if (this.loadedBytes > UNCHANGED_SHARE * bytesMax) {
-      for (const holder of this.#loaders ?? []) holder.dropUnchanged();
-      this.#loaders = null;
+      for (const holder of this.#holders ?? []) holder.dropUnchanged();
       this.loadedBytes = 0;
     }
     if (this.canSpill && this.changedBytes > bytesMax) this.#spill();
   }
 
-  /** Call this when a request of the log has been committed or discarded. */
+  /** Call this when a request has been committed or discarded. */
   end(): void {
-    if (this.#spillers !== null) for (const holder of this.#spillers) holder.removeUncommitted();
-    this.#loaders = this.#changers = this.#spillers = null;
+    if (this.#holders !== null) for (const holder of this.#holders) holder.end();
+    this.#holders = null;
+    this.hasSpilled = false;
     this.loadedBytes = this.changedBytes = this.spilledBytes = this.relocatedBytes = 0;
   }
 
   #spill(): void {
-    const spillers = (this.#spillers ??= new Set());
-    for (const holder of this.#changers ?? []) {
-      spillers.add(holder);
-      holder.spill();
-      holder.dropUnchanged();
-    }
-    this.#changers = null;
+    this.hasSpilled = true;
+    for (const holder of this.#holders ?? []) holder.spill();
     this.changedBytes = 0;
   }
 }
