@@ -34,8 +34,9 @@ export class Branch {
   page = 0;
   /** Null unless the page cache has this node. Every change must first call its `record` or `restore`. */
   cached: CachedPage | null = null;
+  length = 0;
   /** The size of the keys. */
-  ownBytes: number;
+  ownBytes = 0;
   /** Copies of the branch share this array and the next. */
   #keys: readonly string[];
   /** The `headOf` each key. A search compares these first, because each string is a miss in the processor's cache. */
@@ -52,6 +53,7 @@ export class Branch {
     this.#keys = keys;
     this.#heads = heads;
     this.#numbers = numbers;
+    this.length = keys.length;
     this.ownBytes = ownBytes;
   }
 
@@ -68,10 +70,6 @@ export class Branch {
     const branch = new Branch(keys, numbers);
     branch.page = page;
     return branch;
-  }
-
-  get length(): number {
-    return this.#keys.length;
   }
 
   get children(): Child[] {
@@ -119,8 +117,8 @@ export class Branch {
 
   /** The position of the child to which a key belongs. */
   search(key: string): number {
-    const heads = this.#heads;
     const head = headOf(key);
+    const heads = this.#heads;
     let low = 1;
     for (let high = heads.length; low < high;) {
       const middle = (low + high) >>> 1;
@@ -134,6 +132,7 @@ export class Branch {
   setChild(at: number, page: number, count: number, bytes: number): void {
     const numbers = this.#numbers;
     const oldPage = this.pageAt(at);
+    if (page === oldPage && count === this.countAt(at) && bytes === this.bytesAt(at)) return;
     this.cached?.record(new ChildUndo(at, oldPage, this.countAt(at), this.bytesAt(at)));
     numbers[FIELDS * at] = checked(page);
     numbers[FIELDS * at + 1] = checked(count);
@@ -145,6 +144,7 @@ export class Branch {
     this.#numbers.splice(FIELDS * at, 0, checked(page), checked(count), sizeOrNaN(bytes));
     this.#keys = this.#keys.toSpliced(at, 0, key);
     this.#heads = this.#heads.toSpliced(at, 0, headOf(key));
+    this.length++;
     this.ownBytes += key.length;
   }
 
@@ -154,6 +154,7 @@ export class Branch {
     this.#keys = this.#keys.toSpliced(at, 1);
     this.#heads = this.#heads.toSpliced(at, 1);
     this.#numbers.splice(FIELDS * at, FIELDS);
+    this.length--;
   }
 
   /** Moves the entries from this position on to a new branch. */
@@ -162,6 +163,7 @@ export class Branch {
     const right = new Branch(this.#keys.slice(at), this.#numbers.splice(FIELDS * at));
     this.#keys = this.#keys.slice(0, at);
     this.#heads = this.#heads.slice(0, at);
+    this.length -= right.length;
     this.ownBytes -= right.ownBytes;
     return right;
   }
@@ -209,7 +211,11 @@ const HEAD_BYTES = 6;
 /** The first bytes of a key, padded with zeros, as a number. Keys with different heads sort like those. */
 function headOf(key: string): number {
   let head = 0;
-  for (let at = 0; at < HEAD_BYTES; at++) head = 256 * head + (at < key.length ? key.charCodeAt(at) : 0);
+  if (key.length >= HEAD_BYTES) {
+    const high = (key.charCodeAt(0) << 16) | (key.charCodeAt(1) << 8) | key.charCodeAt(2);
+    head = high * 0x100_0000 + ((key.charCodeAt(3) << 16) | (key.charCodeAt(4) << 8) | key.charCodeAt(5));
+  } else
+    for (let at = 0; at < HEAD_BYTES; at++) head = 256 * head + (at < key.length ? key.charCodeAt(at) : 0);
   // The fraction makes V8 store all arrays of heads alike.
   return head + 0.5;
 }

@@ -45,8 +45,8 @@ test('a leaf agrees with an array, and its changes never reach an earlier copy',
       leaf.insert(at, ...entry);
       model.splice(at, 0, entry);
     } else if (choice === 3) {
-      leaf.replace(at, ...entry);
-      model[at] = entry;
+      leaf.replace(at, entry[1]);
+      model[at] = [(model[at] as Entry)[0], entry[1]];
     } else if (choice === 4) leaf.remove(at, model.splice(at, prng.below(3)).length);
     else if (choice === 5) {
       leaf.removeWhere(at, model.length, (key) => key.length === entry[0].length);

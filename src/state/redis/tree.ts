@@ -52,6 +52,15 @@ interface Path {
   readonly above: Step | null;
 }
 
+/** The result of a search for a key. */
+interface Found {
+  readonly key: string;
+  readonly value: string | undefined;
+  readonly path: Path;
+  /** See `Pages.drops`. */
+  readonly drops: number;
+}
+
 export class Tree {
   count = 0;
   /** The total size of keys and values. */
@@ -60,7 +69,7 @@ export class Tree {
   /** A page number until the root is needed. */
   #storedRoot: Node | number;
   /** The result of the last search, if that was a `get`. Every change begins with a search. Many commands read an entry and then write it. */
-  #found: { readonly key: string; readonly path: Path; readonly drops: number } | null = null;
+  #found: Found | null = null;
 
   constructor(pages: Pages, reader?: ByteReader) {
     this.#pages = pages;
@@ -140,25 +149,22 @@ export class Tree {
   }
 
   get(key: string): string | undefined {
-    const path = this.#seekKey(key);
-    this.#found = { key, path, drops: this.#pages.drops };
-    return valueOf(path, key);
+    return (this.#found = this.#find(key)).value;
   }
 
   /** Returns the previous value. */
   set(key: string, value: string): string | undefined {
-    const path = this.#seekKey(key);
-    const old = valueOf(path, key);
-    if (old !== value) this.#put(path, old === undefined, key, value);
+    const { path, value: old } = this.#find(key);
+    if (old === undefined) this.#insert(path, key, value);
+    else if (old !== value) this.#replace(path, value, old);
     return old;
   }
 
   /** Returns the previous value. */
   delete(key: string): string | undefined {
-    const path = this.#seekKey(key);
-    const old = valueOf(path, key);
-    if (old !== undefined) this.#removeAt(path, 1);
-    return old;
+    const { path, value } = this.#find(key);
+    if (value !== undefined) this.#removeAt(path, 1, key, value);
+    return value;
   }
 
   /** The number of entries whose keys are below this one. */
@@ -181,7 +187,7 @@ export class Tree {
 
   /** Only for trees that are not searched by key, because the keys of branches are not updated. */
   insertAt(index: number, key: string, value: string): void {
-    this.#put(this.#seekIndex(index), true, key, value);
+    this.#insert(this.#seekIndex(index), key, value);
   }
 
   /** Adds entries at the end, with one descent for each leaf that they fill. In a tree that is searched by key, they must be the highest. */
@@ -202,8 +208,7 @@ export class Tree {
   }
 
   replaceAt(index: number, value: string): void {
-    const path = this.#seekIndex(index);
-    this.#put(path, false, path.leaf.keyAt(path.at), value);
+    this.#replace(this.#seekIndex(index), value);
   }
 
   /** Removes the entries from index `from` up to, but not including, `to`. It loads only the pages at both ends of the range. */
@@ -265,6 +270,14 @@ export class Tree {
     return this.#pages.load(branch.pageAt(at));
   }
 
+  #find(key: string): Found {
+    const found = this.#found;
+    const path = this.#seekKey(key);
+    if (path === found?.path) return found;
+    const value = path.leaf.hasKeyAt(path.at, key) ? path.leaf.valueAt(path.at) : undefined;
+    return { key, value, path, drops: this.#pages.drops };
+  }
+
   /** Descends to the first entry whose key is at least this one, or to the end of the leaf where it belongs. */
   #seekKey(key: string): Path {
     const pages = this.#pages;
@@ -300,21 +313,26 @@ export class Tree {
     throw new Malformed();
   }
 
-  /** Inserts or replaces the entry at the end of the path. */
-  #put(path: Path, isNew: boolean, key: string, value: string): void {
-    const { leaf, at } = path;
-    const edge = isNew ? edgeOf(path) : null;
-    const bytesBefore = leaf.ownBytes;
-    if (isNew) leaf.insert(at, key, value);
-    else leaf.replace(at, key, value);
+  #insert(path: Path, key: string, value: string): void {
+    const edge = edgeOf(path);
+    path.leaf.insert(path.at, key, value);
     this.#countAdded(1, key.length + value.length);
-    this.#propagate(path, isNew ? 1 : 0, leaf.ownBytes - bytesBefore, edge);
+    this.#propagate(path, 1, key.length + value.length, edge);
   }
 
-  #removeAt(path: Path, count: number): void {
+  #replace(path: Path, value: string, old?: string): void {
     const { leaf, at } = path;
     const bytesBefore = leaf.ownBytes;
-    leaf.remove(at, count);
+    leaf.replace(at, value, old);
+    this.#countAdded(1, leaf.keyBytesAt(at) + value.length);
+    this.#propagate(path, 0, leaf.ownBytes - bytesBefore, null);
+  }
+
+  /** See `Leaf.remove`. */
+  #removeAt(path: Path, count: number, key?: string, value?: string): void {
+    const { leaf, at } = path;
+    const bytesBefore = leaf.ownBytes;
+    leaf.remove(at, count, key, value);
     this.#propagate(path, -count, leaf.ownBytes - bytesBefore, null);
   }
 
@@ -465,9 +483,6 @@ interface Cut {
   bytes: number;
   readonly subtrees: (readonly [child: Child, height: number])[];
 }
-
-const valueOf = ({ leaf, at }: Path, key: string): string | undefined =>
-  leaf.hasKeyAt(at, key) ? leaf.valueAt(at) : undefined;
 
 /** The number of entries from the path's end to the end or start of its leaf. There is one, unless the counts in the branches are wrong. */
 function available({ leaf, at }: Path, isReverse: boolean): number {
