@@ -43,6 +43,8 @@ export class Branch {
   #heads: readonly number[];
   /** The page, count and bytes of each child. */
   readonly #numbers: number[];
+  /** The sum of the counts, or Infinity if damage has ever made it inexact. It lets a search by index start at the nearer end. */
+  #total = 0;
 
   constructor(
     keys: readonly string[] = [],
@@ -55,6 +57,7 @@ export class Branch {
     this.#numbers = numbers;
     this.length = keys.length;
     this.ownBytes = ownBytes;
+    for (let at = 0; at < this.length; at++) this.#addToTotal(this.countAt(at));
   }
 
   /** Reads the number of entries and the entries. */
@@ -129,13 +132,38 @@ export class Branch {
     return low - 1;
   }
 
+  /** The position of the child that has the entry with this index, or of the last child. */
+  searchIndex(index: number): number {
+    const last = this.length - 1;
+    let at = 0;
+    if (2 * index <= this.#total || last < 0)
+      for (let left = index; at < last && left >= this.countAt(at); at++) left -= this.countAt(at);
+    else {
+      at = last;
+      for (let before = this.#total - this.countAt(at); index < before;) before -= this.countAt(--at);
+    }
+    return at;
+  }
+
+  /** The number of entries below the children before this position. */
+  countBefore(position: number): number {
+    let count = 0;
+    if (2 * position <= this.length || this.#total === Infinity) {
+      for (let at = 0; at < position; at++) count += this.countAt(at);
+      return count;
+    }
+    for (let at = position; at < this.length; at++) count += this.countAt(at);
+    return this.#total - count;
+  }
+
   setChild(at: number, page: number, count: number, bytes: number): void {
     const numbers = this.#numbers;
     const oldPage = this.pageAt(at);
     if (page === oldPage && count === this.countAt(at) && bytes === this.bytesAt(at)) return;
     this.cached?.record(new ChildUndo(at, oldPage, this.countAt(at), this.bytesAt(at)));
     numbers[FIELDS * at] = checked(page);
-    numbers[FIELDS * at + 1] = checked(count);
+    this.#addToTotal(checked(count) - this.countAt(at));
+    numbers[FIELDS * at + 1] = count;
     numbers[FIELDS * at + 2] = sizeOrNaN(bytes);
   }
 
@@ -144,6 +172,7 @@ export class Branch {
     this.#numbers.splice(FIELDS * at, 0, checked(page), checked(count), sizeOrNaN(bytes));
     this.#keys = this.#keys.toSpliced(at, 0, key);
     this.#heads = this.#heads.toSpliced(at, 0, headOf(key));
+    this.#addToTotal(count);
     this.length++;
     this.ownBytes += key.length;
   }
@@ -153,6 +182,7 @@ export class Branch {
     this.ownBytes -= this.keyAt(at).length;
     this.#keys = this.#keys.toSpliced(at, 1);
     this.#heads = this.#heads.toSpliced(at, 1);
+    this.#addToTotal(-this.countAt(at));
     this.#numbers.splice(FIELDS * at, FIELDS);
     this.length--;
   }
@@ -163,6 +193,7 @@ export class Branch {
     const right = new Branch(this.#keys.slice(at), this.#numbers.splice(FIELDS * at));
     this.#keys = this.#keys.slice(0, at);
     this.#heads = this.#heads.slice(0, at);
+    if (this.#total !== Infinity) this.#total -= right.#total;
     this.length -= right.length;
     this.ownBytes -= right.ownBytes;
     return right;
@@ -182,6 +213,11 @@ export class Branch {
     const copy = new Branch(this.#keys, this.#numbers.slice(), this.ownBytes, this.#heads);
     copy.page = this.page;
     return copy;
+  }
+
+  #addToTotal(count: number): void {
+    this.#total += count;
+    if (this.#total > Number.MAX_SAFE_INTEGER) this.#total = Infinity;
   }
 }
 

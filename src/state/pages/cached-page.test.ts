@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { sample } from '#test/support/full.js';
 import { checkSaved } from '#test/support/state/kv.js';
 import { lowerSettings, Redis, wordsOf } from '#test/support/state/redis/redis.js';
 import { createPrng, type Prng } from '../../base/prng.ts';
@@ -15,7 +16,7 @@ const FILLS = [
 ].map(wordsOf);
 
 /** Exceeds the lowered limit for replies, which discards the writes of the request. */
-const ABORT = ['SRANDMEMBER', 'one', '-100000'];
+const ABORT = ['SRANDMEMBER', 'one', '-200'];
 
 /** A command that edits few entries, so that its pages record their undo instead of being copied. */
 function drawEdit(prng: Prng, suffixes: readonly string[]): string[] {
@@ -62,7 +63,7 @@ class Pair {
 
   run(prng: Prng, suffixes: readonly string[]): void {
     let aborts = 0;
-    for (let step = 0; step < 600; step++) {
+    for (let step = 0; step < sample(1_200); step++) {
       const commands = Array.from({ length: 1 + prng.below(prng.chance(0.1) ? 60 : 6) }, () =>
         drawEdit(prng, suffixes),
       );
@@ -71,20 +72,20 @@ class Pair {
       if (prng.chance(0.05)) this.cached.flushPages();
       if (prng.chance(0.1)) this.assertSameHash();
     }
-    assert(aborts > 100, String(aborts));
+    assert(aborts > 50, String(aborts));
     assert.deepEqual(this.cached.stored, this.plain.stored);
   }
 }
 
 test('requests that are aborted midway leave no edit in a cached page', (t) => {
-  lowerSettings(t, { redisReplyBytesMax: 10_000 });
+  lowerSettings(t, { redisReplyBytesMax: 1_000 });
   const pair = new Pair();
   pair.run(createPrng(1), ['']);
   checkSaved(pair.cached.opened);
 });
 
 test('damaged collections that share their pages give the same results with and without the cache', (t) => {
-  lowerSettings(t, { redisReplyBytesMax: 10_000 });
+  lowerSettings(t, { redisReplyBytesMax: 1_000 });
   const pair = new Pair();
   for (const { opened } of [pair.cached, pair.plain]) {
     const { storage } = opened.machine.internals;
@@ -98,7 +99,8 @@ test('damaged collections that share their pages give the same results with and 
 test('the history keeps the committed pages of a collection that a request edits and then deletes', () => {
   const redis = new Redis();
   const { machine } = redis.opened;
-  const items = redis.call(...wordsOf('RPUSH l 400*(#)')) && redis.call('LRANGE', 'l', 0, -1);
+  redis.call(...wordsOf('RPUSH l 400*(#)'));
+  const items = redis.call('LRANGE', 'l', 0, -1);
   const at = machine.version;
   redis.block(['LSET l 5 edited', 'RPOP l', 'DEL l']);
   const request = { database: 0, resp: 2, commands: [['LRANGE', 'l', '0', '-1']], at } as const;

@@ -23,13 +23,8 @@ export const ENTRY_OVERHEAD_BYTES = 48;
 
 export type Node = Leaf | Branch;
 
-/** The number of entries in or below the node's first `length` entries. */
-export function countOf(node: Node, length = node.length): number {
-  if (node.isLeaf) return length;
-  let count = 0;
-  for (let at = 0; at < length; at++) count += node.countAt(at);
-  return count;
-}
+/** The number of entries in or below a node. */
+export const countOf = (node: Node): number => (node.isLeaf ? node.length : node.countBefore(node.length));
 
 /** What the working set counts for a node. This is replicated behavior, unlike its actual `memoryBytes`. */
 export const workingBytesOf = ({ ownBytes, length }: Node): number =>

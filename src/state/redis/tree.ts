@@ -171,7 +171,7 @@ export class Tree {
   rank(key: string): number {
     const { at, above } = this.#seekKey(key);
     let rank = at;
-    for (let step = above; step !== null; step = step.above) rank += countOf(step.node, step.at);
+    for (let step = above; step !== null; step = step.above) rank += step.node.countBefore(step.at);
     return rank;
   }
 
@@ -304,9 +304,8 @@ export class Tree {
     for (let node = this.#root, depth = 0; depth < DEPTH_MAX; depth++) {
       this.#pages.work.charge(COST.lookup);
       if (node.isLeaf) return { leaf: node, at: key === null ? left : node.search(key), above };
-      let at = 0;
-      if (key !== null) at = node.search(key);
-      else while (at < node.length - 1 && left >= node.countAt(at)) left -= node.countAt(at++);
+      const at = key === null ? node.searchIndex(left) : node.search(key);
+      if (key === null) left -= node.countBefore(at);
       above = { node, at, above };
       node = this.#child(node, at);
     }
@@ -528,6 +527,7 @@ function join(left: Node, right: Node, bound: string): Node | null {
 
 /** The shortest prefix of `above` that is greater than `below`. */
 function separator(below: string, above: string): string {
+  if (above === '') return '';
   let length = 0;
   while (length < below.length && below.charCodeAt(length) === above.charCodeAt(length)) length++;
   // A cached branch must not keep the whole key in memory.
