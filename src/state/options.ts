@@ -54,7 +54,7 @@ export interface KvOptions {
   readonly workingSetBytes: number;
   /** The memory that this server reports for one request, or 0 to report none. This may differ between servers. */
   readonly requestMemoryBytes: number;
-  /** The memory that committed pages of collections can take before they are stored (`pages/page-cache.ts`). This may differ between servers. */
+  /** The memory that committed pages of collections can take in their cache (`pages/page-cache.ts`). This may differ between servers. */
   readonly unwrittenPageBytesMax: number;
   /** The memory for values in files that are read repeatedly (`values/recent-values.ts`). This may differ between servers. */
   readonly recentValueBytesMax: number;
