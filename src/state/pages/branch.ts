@@ -1,7 +1,7 @@
 import { Malformed, type Writer } from '../../api/redis/encoding.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import type { ByteReader } from './byte-reader.ts';
-import type { CachedPage, Undo } from './cached-page.ts';
+import type { Lender, Undo } from './undo.ts';
 
 /** A branch's entry for a subtree. */
 export interface Child {
@@ -33,7 +33,7 @@ export class Branch {
   /** 0 for an inline root. */
   page = 0;
   /** Null unless the page cache has this node. Every change must first call its `record` or `restore`. */
-  cached: CachedPage | null = null;
+  cached: Lender | null = null;
   length = 0;
   /** The size of the keys. */
   ownBytes = 0;

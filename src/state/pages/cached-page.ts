@@ -5,17 +5,12 @@
  * the edits are undone. So the borrower sees the same as if it had read the page from the storage, and nothing else sees its edits.
  */
 import type { Node } from './node.ts';
-
-/** Reverses one edit of a node. */
-export interface Undo {
-  previous: Undo | null;
-  applyTo(node: Node): void;
-}
+import type { Lender, Undo } from './undo.ts';
 
 /** Beyond this many edits in one request, a copy of the node costs less than their records. */
 const EDITS_MAX = 8;
 
-export class CachedPage {
+export class CachedPage implements Lender {
   readonly id: number;
   readonly page: number;
   /** False until the storage has the committed node. */
@@ -55,14 +50,12 @@ export class CachedPage {
     return this.#node;
   }
 
-  /** The node calls this before an edit. */
   record(undo: Undo): void {
     if (this.#edits++ === EDITS_MAX) return this.restore();
     undo.previous = this.#lastEdit;
     this.#lastEdit = undo;
   }
 
-  /** Leaves the node to its borrower. The node calls this before a change that has no undo record, such as a split. */
   restore(): void {
     const node = this.#node.copy();
     for (let undo = this.#lastEdit; undo !== null; undo = undo.previous) undo.applyTo(node);
@@ -70,12 +63,10 @@ export class CachedPage {
     this.commit(node.memoryBytes > this.bytes ? node.copy() : node);
   }
 
-  /** Undoes any edits. */
   rollBack(): void {
     if (this.#lastEdit !== null) this.restore();
   }
 
-  /** The borrower calls this when it no longer uses the node. */
   release(): void {
     this.rollBack();
     this.#isLent = false;

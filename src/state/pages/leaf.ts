@@ -1,8 +1,8 @@
 import { copyBytes, Malformed, writeChars, type Writer } from '../../api/redis/encoding.ts';
 import { textOfPart } from '../../base/byte-strings.ts';
 import type { ByteReader } from './byte-reader.ts';
-import type { CachedPage, Undo } from './cached-page.ts';
 import { allocateLasting, allocateTransient, recycle, REUSED_BYTES_MAX } from './leaf-memory.ts';
+import type { Lender, Undo } from './undo.ts';
 
 const NO_BYTES = /* @__PURE__ */ Buffer.alloc(0);
 /** Receives a result that is not needed, so that V8 does not omit its computation. */
@@ -29,7 +29,7 @@ export class Leaf {
   /** 0 for an inline root. */
   page = 0;
   /** Null unless the page cache has this node. Every change must first call its `record` or `restore`. */
-  cached: CachedPage | null = null;
+  cached: Lender | null = null;
   length = 0;
   /** The size of the keys and values. */
   ownBytes = 0;

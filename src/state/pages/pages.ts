@@ -194,10 +194,8 @@ export class PageStore {
       if (node.holdsStrings) this.#due.push([id, page]);
     }
     const cache = this.#cache;
-    cache.change(
-      node.cached ?? cache.get(id, page) ?? cache.add(id, node, this.#storedChecksum(pageKey(id, page))),
-      node,
-    );
+    const cached = (node.cached as CachedPage | null) ?? cache.get(id, page);
+    cache.change(cached ?? cache.add(id, node, this.#storedChecksum(pageKey(id, page))), node);
   }
 
   /** Call this once for each transaction that changes pages of an existing collection, after it has committed. */

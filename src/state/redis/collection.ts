@@ -129,6 +129,7 @@ export class Collection implements Pages, PageHolder {
 
   /** Prepares the decoded collection for another request, which is charged as if it had decoded the record itself. */
   reopen(): this {
+    this.end();
     for (const tree of this.trees) tree.reopen();
     return this;
   }
