@@ -16,6 +16,7 @@ export const value = randomBytes(0.75 * standard.valueBytes).toString('base64');
 export const GET = ['GET', `key:${RANDOM}`];
 export const SET = ['SET', `key:${RANDOM}`, value];
 export const SET_EX = [...SET, 'EX', String(TTL_SECONDS)];
+export const LPUSH = ['LPUSH', 'list', value];
 export const ZADD = ['ZADD', 'zset', RANDOM, `element:${RANDOM}`];
 
 /** Creates the keys or elements with these numbers, out of `keys` in all. */

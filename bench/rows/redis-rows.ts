@@ -2,7 +2,17 @@
 import { atLeast } from './load-rows.ts';
 import { clientMetrics, leaderPort, measureClient } from './outside-client.ts';
 import { RANDOM, redisBenchmark, whyNoRedisBenchmark, type Traffic } from './redis-benchmark.ts';
-import { fillKeys, fillOnce, fillSortedSet, GET, SET_EX, value, ZADD, type Fill } from './redis-data.ts';
+import {
+  fillKeys,
+  fillOnce,
+  fillSortedSet,
+  GET,
+  LPUSH,
+  SET_EX,
+  value,
+  ZADD,
+  type Fill,
+} from './redis-data.ts';
 import type { Row } from './row.ts';
 import { standard } from './standard.ts';
 
@@ -35,5 +45,5 @@ export const redisRows: readonly Row[] = [
   redisRow('GET', GET, 0.5, fillKeys),
   redisRow('HSET', ['HSET', 'hash', `field:${RANDOM}`, value], 0.45, fillHash),
   redisRow('ZADD', ZADD, 0.45, fillSortedSet),
-  redisRow('LPUSH', ['LPUSH', 'list', value], 0.6),
+  redisRow('LPUSH', LPUSH, 0.6),
 ];

@@ -3,7 +3,18 @@ import { atLeast } from './load-rows.ts';
 import { clientMetrics, measureClient } from './outside-client.ts';
 import { queueRow } from './queue-rows.ts';
 import { RANDOM, redisBenchmark, whyNoRedisBenchmark, type Traffic } from './redis-benchmark.ts';
-import { fillKeys, fillOnce, fillSortedSet, GET, SET, SET_EX, value, ZADD, type Fill } from './redis-data.ts';
+import {
+  fillKeys,
+  fillOnce,
+  fillSortedSet,
+  GET,
+  LPUSH,
+  SET,
+  SET_EX,
+  value,
+  ZADD,
+  type Fill,
+} from './redis-data.ts';
 import type { Row } from './row.ts';
 
 const KEYS = 50_000;
@@ -32,7 +43,7 @@ function commandRow(
   command: readonly string[],
   traffic: Traffic,
   bound: number,
-  fill: Fill,
+  fill?: Fill,
 ): Row {
   const name = command[0]?.toLowerCase();
   const isRead = command === GET || command === HGET;
@@ -47,7 +58,7 @@ function commandRow(
     firstWarmUps: 2,
     goals: [atLeast(bound, 'valkey-alone', 'kvraft-single')],
     async measure(system, { measureMs }) {
-      await fillOnce(system, fill, KEYS);
+      if (fill !== undefined) await fillOnce(system, fill, KEYS);
       const { perSecond, leaderCpuUs } = await measureClient(system, (port) =>
         redisBenchmark(port, command, traffic, measureMs),
       );
@@ -76,4 +87,6 @@ export const singleRows: readonly Row[] = [
     },
     metrics: queueRow.metrics.filter(({ key }) => !key.endsWith('FollowerCpuUs')),
   },
+  // This row is last, because its list grows without limit.
+  commandRow('LPUSH to one list', LPUSH, pipelined, 0.3),
 ];
