@@ -132,8 +132,8 @@ export class RdbEncoder {
     }
     for (const _ of this.#write(saved, value)) {
       if (writer.output.size < CHUNK_BYTES) continue;
-      value.dropUnchanged();
-      value.reopen();
+      // Release the pages that this chunk has used.
+      value.work.workingSet.end();
       yield writer.take();
     }
   }
