@@ -108,6 +108,23 @@ test('the history keeps the committed pages of a collection that a request edits
   assert.deepEqual(machine.redis.read(request, origin, redis.nowMs, null).reply, items);
 });
 
+test('an aborted request leaves no undo record in a leaf that it has merged', (t) => {
+  lowerSettings(t, { redisReplyBytesMax: 1_000 });
+  const redis = new Redis();
+  redis.call('SADD', 'one', 'a member');
+  redis.call(...wordsOf('RPUSH l 400*(#)'));
+  // This leaves 16 items in the first leaf and 34 in the second, so the next removal merges them.
+  redis.call('LPOP', 'l', 48);
+  for (let item = 70; item < 100; item++) redis.call('LREM', 'l', 1, item);
+  const merges = t.mock.method(Leaf.prototype, 'joined');
+  assert(redis.send({ commands: [['LPOP', 'l'], ABORT], watched: [] }).exceeded !== undefined);
+  assert.equal(merges.mock.callCount(), 1);
+  // A record can refer to an argument, and so keep the whole request in memory.
+  const restores = t.mock.method(CachedPage.prototype, 'restore');
+  redis.flushPages();
+  assert.equal(restores.mock.callCount(), 0);
+});
+
 test('a leaf that an aborted request has enlarged returns to the memory that the cache has counted', () => {
   const leaf = Object.assign(new Leaf(), { page: 1 });
   leaf.insert(0, 'key', 'value');

@@ -53,8 +53,9 @@ export class Collection implements Pages, PageHolder {
   readonly #removed: RemovedPages | undefined;
   /** Null until the current request uses a page. Most collections never have one. */
   #used: UsedPages | null = null;
-  /** Whether the current request has changed a page, has saved one since the last spill, and has spilled. */
+  /** Whether the current request has saved or freed a page. */
   #hasChanged = false;
+  /** Whether it has saved a page since the last spill. */
   #isSpillDue = false;
   #hasSpilled = false;
   /** The branches that have been cut off with everything below them. */
@@ -127,9 +128,8 @@ export class Collection implements Pages, PageHolder {
     return this.#used?.find(page)?.node?.ownBytes ?? 0;
   }
 
-  /** Prepares the decoded collection for another request, which is charged as if it had decoded the record itself. */
+  /** Prepares the decoded collection, after `end`, for another request, which is charged as if it had decoded the record itself. */
   reopen(): this {
-    this.end();
     for (const tree of this.trees) tree.reopen();
     return this;
   }
@@ -161,6 +161,8 @@ export class Collection implements Pages, PageHolder {
     const { workingSet } = this.work;
     const used = this.#used ?? this.#begin();
     let use = used.find(node.page);
+    // A merge replaces the page's node, so `end` cannot undo the edits of the old one.
+    if (use !== undefined && use.node !== node) use.node?.cached?.rollBack();
     if (use?.isChanged === true) {
       use.node = node;
       return false;
