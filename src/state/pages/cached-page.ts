@@ -1,8 +1,9 @@
 /**
  * A page in the `PageCache`. A request borrows its node and changes it in place, and the node records here how to undo each edit.
  *
- * All other cases use one mechanism, `restore`: the borrower keeps the node as its own, and the cache continues with a copy in which
- * the edits are undone. So the borrower sees the same as if it had read the page from the storage, and nothing else sees its edits.
+ * An abort, a change that has no undo record, a second borrower and a read of the committed node all lead to `restore`: the borrower
+ * keeps the node as its own, and the cache continues with a copy in which the edits are undone. So the borrower sees the same as if
+ * it had read the page from the storage, and nothing else sees its edits.
  */
 import type { Node } from './node.ts';
 import type { Lender, Undo } from './undo.ts';

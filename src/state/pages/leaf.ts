@@ -34,7 +34,7 @@ export class Leaf {
   /** The size of the keys and values. */
   ownBytes = 0;
   #bytes: Uint8Array = NO_BYTES;
-  /** `shared` bytes are not the leaf's own. See `leaf-memory.ts` for the others. */
+  /** `shared` bytes belong to the storage, and must not be changed. See `leaf-memory.ts` for the other kinds. */
   #memory: 'shared' | 'transient' | 'lasting' = 'shared';
   /** The offset of each entry, and then that of their end. Further items are unused. */
   #starts: number[];

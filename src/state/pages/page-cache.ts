@@ -43,7 +43,7 @@ export class PageCache {
   /** Leaves that have left the cache. A request may still use them. */
   readonly #retired: Leaf[] = [];
 
-  /** The next one is its `newer`. */
+  /** Follow `newer` from this page to visit all unwritten ones. */
   get oldestUnwritten(): CachedPage | null {
     return this.#unwritten.oldest;
   }
