@@ -1,7 +1,8 @@
-/** Tells a server which blocked consumers of a stream have an entry to read. */
+/** Counts the undelivered entries of consumer groups, so that a server wakes only the blocked consumers that have one to read. */
 import { Malformed } from '../../api/redis/encoding.ts';
 import type { PageStore } from '../pages/pages.ts';
 import { openCollection } from './saved-pages.ts';
+import { nextId } from './stream-id.ts';
 import { Stream } from './stream.ts';
 
 /**
@@ -18,7 +19,7 @@ export function backlogsOf(pages: PageStore, record: Uint8Array): Backlogs {
       const group = stream.group(name);
       if (group === undefined) return Infinity;
       // The lag would not do: it is unknown after XDEL, and a client can set the counters that it is computed from.
-      return group.lastId >= stream.lastId ? 0 : stream.length - stream.countBelow(group.lastId + 1n);
+      return group.lastId >= stream.lastId ? 0 : stream.length - stream.countBelow(nextId(group.lastId));
     } catch (error) {
       if (error instanceof Malformed || error instanceof TypeError) return Infinity;
       throw error;

@@ -9,47 +9,13 @@
  *
  * `meta` holds the last id, the highest deleted id, the number of entries ever added, and the last number of a group or consumer.
  */
-import { formatId } from '../../api/collections/read.ts';
-import { fail } from './arguments.ts';
 import type { Collection } from './collection.ts';
-import { encodeNumber, encodeText, parseSortable32, Reader, sortable32 } from '../../api/redis/encoding.ts';
+import { encodeNumber, encodeText, Reader, sortable32 } from '../../api/redis/encoding.ts';
 import type { Reply } from '../../api/redis/reply.ts';
 import { MEMORY } from './request-memory.ts';
+import { formatId, ID_BYTES, ID_MAX, ID_MIN, idOfKey, nextId, type StreamId } from './stream-id.ts';
 import type { Tree } from './tree.ts';
 import { costOfSorting } from './work.ts';
-
-/** The milliseconds in the high 64 bits, and the sequence number in the low ones. */
-export type StreamId = bigint;
-
-export const PART_MAX = 2n ** 64n - 1n;
-export const ID_MAX = 2n ** 128n - 1n;
-const INVALID_ID = 'Invalid stream ID specified as stream command argument';
-
-const ID = /^\+?(\d+)(?:-\+?(\d+))?$/;
-
-/** Returns null if the text is not an id. `sequence` is the default for its second part. */
-export function parseId(text: string | undefined, sequence = 0n): StreamId | null {
-  const [, first, second] = text !== undefined && text.length < 128 ? (ID.exec(text) ?? []) : [];
-  if (first === undefined) return null;
-  const [ms, low] = [BigInt(first), second === undefined ? sequence : BigInt(second)];
-  return ms > PART_MAX || low > PART_MAX ? null : (ms << 64n) | low;
-}
-
-export const strictId = (text: string | undefined): StreamId => parseId(text) ?? fail(INVALID_ID);
-
-/** Also accepts `-` and `+` for the lowest and the highest id. */
-export const looseId = (text: string | undefined, sequence = 0n): StreamId =>
-  text === '-' ? 0n : text === '+' ? ID_MAX : (parseId(text, sequence) ?? fail(INVALID_ID));
-
-/** One end of an inclusive range. A leading `(` excludes the id. */
-export function boundId(text: string | undefined, end: 'start' | 'end'): StreamId {
-  const sequence = end === 'end' ? PART_MAX : 0n;
-  if (text === undefined || text.length < 2 || !text.startsWith('(')) return looseId(text, sequence);
-  const id = (parseId(text.slice(1), sequence) ?? fail(INVALID_ID)) + (end === 'end' ? -1n : 1n);
-  return id < 0n || id > ID_MAX ? fail(`invalid ${end} ID for the interval`) : id;
-}
-
-export { formatId };
 
 /** Examining this many entries in order takes about as long as looking up one. */
 const FILTERED_PER_LOOKUP = 16;
@@ -57,33 +23,10 @@ const FILTERED_PER_LOOKUP = 16;
 /** A trim that concerns pending entries examines at most this many at a time. */
 const TRIMMED_CHUNK_MAX = 4_096;
 
-const ID_BYTES = 16;
-const idBytes = Buffer.alloc(ID_BYTES);
-const bits = new DataView(idBytes.buffer);
-const ZERO_ID = '\0'.repeat(ID_BYTES);
-let lastEncoded = { id: 0n, text: ZERO_ID };
-
-/** Adding an entry encodes its id twice, and usually a highest deleted id of 0. */
-function encodeId(id: StreamId): string {
-  if (id === 0n) return ZERO_ID;
-  if (id === lastEncoded.id) return lastEncoded.text;
-  bits.setBigUint64(0, id >> 64n);
-  bits.setBigUint64(8, id);
-  lastEncoded = { id, text: idBytes.toString('latin1') };
-  return lastEncoded.text;
-}
-
-/** Decodes the id at the end of a key. */
-export function decodeId(key: string): StreamId {
-  for (let at = 0; at < ID_BYTES; at += 4)
-    bits.setUint32(at, parseSortable32(key, key.length - ID_BYTES + at));
-  return (bits.getBigUint64(0) << 64n) | bits.getBigUint64(8);
-}
-
 /** The indexes of the keys from `prefix` + `first` to `prefix` + `last`, as a half-open range. */
 function span(tree: Tree, prefix: string, first: StreamId, last: StreamId): [from: number, to: number] {
   if (first > last) return [0, 0];
-  return [tree.rank(prefix + encodeId(first)), tree.rank(`${prefix}${encodeId(last)}\0`)];
+  return [tree.rank(prefix + first), tree.rank(`${prefix}${last}\0`)];
 }
 
 /** Times and counts from clients are capped at what `encodeNumber` holds. */
@@ -126,8 +69,8 @@ export interface Delivery {
 }
 
 export class Stream {
-  lastId: StreamId = 0n;
-  maxDeletedId: StreamId = 0n;
+  lastId = ID_MIN;
+  maxDeletedId = ID_MIN;
   entriesAdded = 0;
   #lastNumber = 0;
   readonly #collection: Collection;
@@ -143,8 +86,8 @@ export class Stream {
     [this.#entries, this.#groups, this.#consumers, this.#pending, this.#owned] = trees;
     if (collection.meta === '') return;
     const reader = new Reader(collection.meta);
-    this.lastId = decodeId(reader.text());
-    this.maxDeletedId = decodeId(reader.text());
+    this.lastId = idOfKey(reader.text());
+    this.maxDeletedId = idOfKey(reader.text());
     this.entriesAdded = reader.number();
     this.#lastNumber = reader.number();
   }
@@ -152,7 +95,7 @@ export class Stream {
   /** Call this after changing the public fields. */
   save(): void {
     this.entriesAdded = Math.min(this.entriesAdded, Number.MAX_SAFE_INTEGER);
-    const ids = encodeText(encodeId(this.lastId)) + encodeText(encodeId(this.maxDeletedId));
+    const ids = encodeText(this.lastId) + encodeText(this.maxDeletedId);
     this.#collection.meta = ids + encodeNumber(this.entriesAdded) + encodeNumber(this.#lastNumber);
   }
 
@@ -165,19 +108,19 @@ export class Stream {
     return this.#entries.bytes;
   }
 
-  /** The id of the entry at an index; 0 if there is none. */
+  /** The id of the entry at an index; `ID_MIN` if there is none. */
   idAt(index: number): StreamId {
-    return index >= 0 && index < this.length ? decodeId(this.#entries.keyAt(index)) : 0n;
+    return index >= 0 && index < this.length ? idOfKey(this.#entries.keyAt(index)) : ID_MIN;
   }
 
   countBelow(id: StreamId): number {
-    return this.#entries.rank(encodeId(id));
+    return this.#entries.rank(id);
   }
 
   add(id: StreamId, fields: readonly string[]): void {
     let value = encodeNumber(fields.length);
     for (const field of fields) value += encodeText(field);
-    this.#entries.insertAt(this.length, encodeId(id), value);
+    this.#entries.insertAt(this.length, id, value);
     this.lastId = id;
     this.entriesAdded++;
     this.save();
@@ -185,7 +128,7 @@ export class Stream {
 
   /** With `isIdOnly`, the caller only needs to know whether the fields are null. */
   entry(id: StreamId, isIdOnly = false): Entry {
-    const value = this.#entries.get(encodeId(id));
+    const value = this.#entries.get(id);
     if (value === undefined) return { id, fields: null };
     return { id, fields: isIdOnly ? [] : this.#fieldsOf(value) };
   }
@@ -196,13 +139,13 @@ export class Stream {
     const start = isReverse ? to - length : from;
     const found: Entry[] = [];
     this.#entries.scan(start, start + length, isReverse, (key, value) =>
-      found.push({ id: decodeId(key), fields: this.#fieldsOf(value) }),
+      found.push({ id: idOfKey(key), fields: this.#fieldsOf(value) }),
     );
     return found;
   }
 
   delete(id: StreamId): boolean {
-    if (this.#entries.delete(encodeId(id)) === undefined) return false;
+    if (this.#entries.delete(id) === undefined) return false;
     if (id > this.maxDeletedId) this.maxDeletedId = id;
     this.save();
     return true;
@@ -216,7 +159,7 @@ export class Stream {
   removeAcknowledged(count: number, below: number): number {
     const groups = this.groups();
     let end = below;
-    for (const { lastId } of groups) end = Math.min(end, span(this.#entries, '', 0n, lastId)[1]);
+    for (const { lastId } of groups) end = Math.min(end, span(this.#entries, '', ID_MIN, lastId)[1]);
     let removed = 0;
     for (let at = 0; at < end && removed < count;) {
       // The chunks grow with the number of entries that had to be skipped.
@@ -244,18 +187,18 @@ export class Stream {
       for (let from = first; from <= last;) {
         const chunk = this.pending(group, undefined, from, last, TRIMMED_CHUNK_MAX);
         for (const { id } of chunk) if (this.has(id)) this.acknowledge(group, id);
-        from = (chunk.at(-1)?.id ?? last) + 1n;
+        from = nextId(chunk.at(-1)?.id ?? last);
         this.#collection.work.memory.release();
       }
   }
 
   has(id: StreamId): boolean {
-    return this.#entries.get(encodeId(id)) !== undefined;
+    return this.#entries.get(id) !== undefined;
   }
 
   /** Whether entries from this id on may have been deleted, so that counting the remaining ones is not enough. */
   hasGapsFrom(id: StreamId): boolean {
-    return this.length > 0 && this.maxDeletedId > 0n && this.maxDeletedId >= id;
+    return this.length > 0 && this.maxDeletedId > ID_MIN && this.maxDeletedId >= id;
   }
 
   /** The number of entries ever added up to this id, or −1 if deletions have made that unknown. */
@@ -264,7 +207,7 @@ export class Stream {
     if (entriesAdded === 0) return 0;
     if (id > lastId) return -1;
     if (length === 0) return entriesAdded;
-    if (id > 0n && id < this.maxDeletedId) return -1;
+    if (id > ID_MIN && id < this.maxDeletedId) return -1;
     if (id === lastId) return entriesAdded;
     const firstId = this.idAt(0);
     if (this.maxDeletedId >= firstId || id > firstId) return -1;
@@ -302,17 +245,14 @@ export class Stream {
   }
 
   saveGroup({ name, number, lastId, entriesRead }: Group): void {
-    this.#groups.set(
-      name,
-      encodeNumber(number) + encodeText(encodeId(lastId)) + encodeCapped(entriesRead + 1),
-    );
+    this.#groups.set(name, encodeNumber(number) + encodeText(lastId) + encodeCapped(entriesRead + 1));
   }
 
   deleteGroup(group: Group): void {
     for (const consumer of this.consumers(group))
-      this.#owned.remove(...span(this.#owned, prefixOf(consumer), 0n, ID_MAX));
+      this.#owned.remove(...span(this.#owned, prefixOf(consumer), ID_MIN, ID_MAX));
     this.#consumers.remove(...this.#consumerSpan(group));
-    this.#pending.remove(...span(this.#pending, prefixOf(group), 0n, ID_MAX));
+    this.#pending.remove(...span(this.#pending, prefixOf(group), ID_MIN, ID_MAX));
     this.#groups.delete(group.name);
   }
 
@@ -349,13 +289,18 @@ export class Stream {
 
   /** The number of unacknowledged entries of a group, or of one of its consumers. */
   pendingCount(group: Group, consumer?: Consumer): number {
-    const [from, to] = span(consumer ? this.#owned : this.#pending, prefixOf(consumer ?? group), 0n, ID_MAX);
+    const [from, to] = span(
+      consumer ? this.#owned : this.#pending,
+      prefixOf(consumer ?? group),
+      ID_MIN,
+      ID_MAX,
+    );
     return to - from;
   }
 
   /** The highest unacknowledged id. The group must have one. */
   lastPendingId(group: Group): StreamId {
-    return decodeId(this.#pending.keyAt(span(this.#pending, prefixOf(group), 0n, ID_MAX)[1] - 1));
+    return idOfKey(this.#pending.keyAt(span(this.#pending, prefixOf(group), ID_MIN, ID_MAX)[1] - 1));
   }
 
   /** Up to `count` unacknowledged entries of a group, or of one of its consumers, that were last delivered by `untilMs`. */
@@ -374,10 +319,11 @@ export class Stream {
       const reader = new Reader(
         isAtHand ? value : (this.#pending.get(prefixOf(group) + key.slice(-ID_BYTES)) as string),
       );
-      const [consumer, atMs] = [reader.text(), reader.number()];
+      const consumer = reader.text();
+      const atMs = reader.number();
       if (found.length < count && atMs <= untilMs) {
         this.#collection.work.memory.use(MEMORY.pendingEntry + consumer.length);
-        found.push({ id: decodeId(key), consumer, atMs, count: reader.number() });
+        found.push({ id: idOfKey(key), consumer, atMs, count: reader.number() });
       }
       return found.length < count;
     });
@@ -398,12 +344,13 @@ export class Stream {
       if (found.length === count) beforeMs = (found.at(-1) as Delivery).atMs;
     };
     let charged = 0;
-    this.#pending.scan(...span(this.#pending, prefixOf(group), 0n, ID_MAX), false, (key, value) => {
+    this.#pending.scan(...span(this.#pending, prefixOf(group), ID_MIN, ID_MAX), false, (key, value) => {
       const reader = new Reader(value);
-      const [consumer, atMs] = [reader.text(), reader.number()];
-      if (atMs >= beforeMs || !this.has(decodeId(key))) return true;
+      const consumer = reader.text();
+      const atMs = reader.number();
+      if (atMs >= beforeMs || !this.has(idOfKey(key))) return true;
       if (charged++ < 2 * count) work.memory.use(MEMORY.pendingEntry + consumer.length);
-      if (found.push({ id: decodeId(key), consumer, atMs, count: reader.number() }) === 2 * count) sort();
+      if (found.push({ id: idOfKey(key), consumer, atMs, count: reader.number() }) === 2 * count) sort();
       return true;
     });
     sort();
@@ -411,7 +358,7 @@ export class Stream {
   }
 
   delivery(group: Group, id: StreamId): Delivery | undefined {
-    const value = this.#pending.get(prefixOf(group) + encodeId(id));
+    const value = this.#pending.get(prefixOf(group) + id);
     const reader = value === undefined ? undefined : new Reader(value);
     return reader && { id, consumer: reader.text(), atMs: reader.number(), count: reader.number() };
   }
@@ -420,26 +367,26 @@ export class Stream {
   deliver(group: Group, consumer: Consumer, id: StreamId, atMs: number, count: number): void {
     this.acknowledge(group, id);
     this.#pending.set(
-      prefixOf(group) + encodeId(id),
+      prefixOf(group) + id,
       encodeText(consumer.name) + encodeCapped(atMs) + encodeCapped(count),
     );
-    this.#owned.set(prefixOf(consumer) + encodeId(id), '');
+    this.#owned.set(prefixOf(consumer) + id, '');
   }
 
   /** Returns false if the entry is not pending. */
   acknowledge(group: Group, id: StreamId): boolean {
-    const value = this.#pending.delete(prefixOf(group) + encodeId(id));
+    const value = this.#pending.delete(prefixOf(group) + id);
     if (value === undefined) return false;
     const owner = this.consumer(group, new Reader(value).text()) as Consumer;
-    this.#owned.delete(prefixOf(owner) + encodeId(id));
+    this.#owned.delete(prefixOf(owner) + id);
     return true;
   }
 
   /** Removes the pending entries of a consumer. Those of its group are in the order of their ids, so they cannot be cut off at once. */
   #removeOwned(group: Group, consumer: Consumer): void {
     const prefix = prefixOf(group);
-    const [from, to] = span(this.#owned, prefixOf(consumer), 0n, ID_MAX);
-    const [first, end] = span(this.#pending, prefix, 0n, ID_MAX);
+    const [from, to] = span(this.#owned, prefixOf(consumer), ID_MIN, ID_MAX);
+    const [first, end] = span(this.#pending, prefix, ID_MIN, ID_MAX);
     const name = encodeText(consumer.name);
     if (to - from === end - first) this.#pending.remove(first, end);
     else if ((to - from) * FILTERED_PER_LOOKUP > end - first)
@@ -473,7 +420,7 @@ export const prefixOf = ({ number }: { readonly number: number }): string =>
 
 function decodeGroup(name: string, value: string): Group {
   const reader = new Reader(value);
-  return { name, number: reader.number(), lastId: decodeId(reader.text()), entriesRead: reader.number() - 1 };
+  return { name, number: reader.number(), lastId: idOfKey(reader.text()), entriesRead: reader.number() - 1 };
 }
 
 function decodeConsumer(name: string, value: string): Consumer {

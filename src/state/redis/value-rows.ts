@@ -7,7 +7,8 @@ import type { Collection } from './collection.ts';
 import { Dictionary } from './dictionary.ts';
 import { ExpiringHash, type FieldClock } from './expiring-hash.ts';
 import { SortedSet } from './sorted-set.ts';
-import { formatId, ID_MAX, Stream, type Consumer, type Delivery, type Group } from './stream.ts';
+import { formatId, ID_MAX, ID_MIN, nextId, type StreamId } from './stream-id.ts';
+import { Stream, type Consumer, type Delivery, type Group } from './stream.ts';
 
 /** The number of elements that are read at once, and their size if all are of average size. */
 const CHUNK = { rows: 256, bytes: 256 * 1024 } as const;
@@ -46,14 +47,14 @@ function oldestLosslessVersion(stream: Stream): number {
     for (const { activeMs, seenMs } of stream.consumers(group))
       if (activeMs !== seenMs) return VERSION.activeTimes;
   const { length } = stream;
-  const entriesThrough = (id: bigint): number => {
+  const entriesThrough = (id: StreamId): number => {
     if (length === 0 || id === stream.lastId) return length;
     const firstId = stream.idAt(0);
     return id > firstId ? -1 : Number(id === firstId);
   };
   const isDerived =
     stream.entriesAdded === length &&
-    stream.maxDeletedId === 0n &&
+    stream.maxDeletedId === ID_MIN &&
     groups.every(({ entriesRead, lastId }) => entriesRead === -1 || entriesRead === entriesThrough(lastId));
   return isDerived ? VERSION.streams : VERSION.streamCounters;
 }
@@ -61,7 +62,7 @@ function oldestLosslessVersion(stream: Stream): number {
 function versionWithAllFields(stream: Stream): number {
   if (stream.groups().some((group) => stream.consumerCount(group) > 0)) return VERSION.activeTimes;
   const hasCounters =
-    stream.groupCount > 0 || stream.entriesAdded !== stream.length || stream.maxDeletedId > 0n;
+    stream.groupCount > 0 || stream.entriesAdded !== stream.length || stream.maxDeletedId > ID_MIN;
   return hasCounters ? VERSION.streamCounters : VERSION.streams;
 }
 
@@ -160,11 +161,11 @@ function* deliveries(
   group: Group,
   consumer: Consumer | undefined,
 ): Generator<Delivery, void> {
-  for (let next = 0n, hasMore = true; hasMore;) {
+  for (let next = ID_MIN, hasMore = true; hasMore;) {
     const chunk = stream.pending(group, consumer, next, ID_MAX, CHUNK.rows);
     for (const delivery of chunk) {
       yield delivery;
-      next = delivery.id + 1n;
+      next = nextId(delivery.id);
     }
     hasMore = chunk.length === CHUNK.rows;
   }

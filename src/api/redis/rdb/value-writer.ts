@@ -52,7 +52,8 @@ function beginHash(output: Output, outline: Outline): ValueWriter {
 }
 
 interface Delivery {
-  readonly id: bigint;
+  /** The sixteen bytes of the id, big-endian. */
+  readonly id: string;
   readonly atMs: string | number;
   readonly count: string | number;
 }
@@ -96,7 +97,7 @@ class StreamWriter implements ValueWriter {
     else if (kind === 'group') this.#groups.push({ row, consumers: [] });
     else if (kind === 'consumer') consumers?.push({ row, pending: [] });
     else if (kind === 'delivered')
-      consumers?.at(-1)?.pending.push({ id: idOf(row[3]), atMs: row[4], count: row[5] });
+      consumers?.at(-1)?.pending.push({ id: rawId(idOf(row[3])), atMs: row[4], count: row[5] });
     else if (this.#node.push(row) === this.#nodeEntries) this.#writeNode();
   }
 
@@ -126,7 +127,7 @@ class StreamWriter implements ValueWriter {
       for (let at = 2; at < row.length; at++) if (!isSame || at % 2 === 1) elements.push(row[at] as string);
       elements.push(elements.length - start);
     }
-    writeRawId(this.#output.length(16), base).listpack(elements);
+    this.#output.string(rawId(base)).listpack(elements);
   }
 
   #writeCounters([, lastId, added, maxDeletedId]: StreamRow): void {
@@ -152,18 +153,19 @@ export function* writeGroups(
     if (version >= VERSION.streamCounters) output.length(low(BigInt(read)));
     yield output.length(group.pending.length);
     for (const { id, atMs, count } of group.pending)
-      yield writeRawId(output, id).int64(BigInt(atMs)).length(Number(count));
+      yield output.raw(id).int64(BigInt(atMs)).length(Number(count));
     output.length(group.consumers.length);
     for (const { row, pending } of group.consumers) {
       const [, , consumer, seenMs, activeMs] = row as StreamRow;
       output.string(consumer).int64(BigInt(seenMs));
       if (version >= VERSION.activeTimes) output.int64(BigInt(activeMs));
       yield output.length(pending.length);
-      for (const { id } of pending) yield writeRawId(output, id);
+      for (const { id } of pending) yield output.raw(id);
     }
   }
 }
 
 const writeId = (output: Output, id: bigint): Output => output.length(id >> 64n).length(low(id));
 
-const writeRawId = (output: Output, id: bigint): Output => output.bigEndian(id >> 64n).bigEndian(low(id));
+const rawId = (id: bigint): string =>
+  Buffer.from(id.toString(16).padStart(32, '0'), 'hex').toString('latin1');

@@ -4,7 +4,7 @@ import { limitedBytes, LOSSES, type LossKind, type StreamRow } from '../../../ap
 import { decodePayload, encodePayload, type Payload } from '../../../api/redis/rdb/payload.ts';
 import { OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
 import { bytesOf } from '../../../base/byte-strings.ts';
-import { idOf, rowBytes, scoreOf, type Row } from '../../../api/collections/read.ts';
+import { rowBytes, scoreOf, type Row } from '../../../api/collections/read.ts';
 import { fail, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { fillDictionary, fillSortedSet } from '../bulk.ts';
 import { appendAll, Collection } from '../collection.ts';
@@ -14,6 +14,7 @@ import { ExpiringHash } from '../expiring-hash.ts';
 import { oneKey } from '../key-spec.ts';
 import { Dictionary } from '../dictionary.ts';
 import { listpackFormFor, readerOf, versionToWrite } from '../rdb-encoder.ts';
+import { strictId } from '../stream-id.ts';
 import { Stream, type Consumer, type Group } from '../stream.ts';
 import { outlineOf, rowsOf } from '../value-rows.ts';
 import { COST, costOfBytes, OVERHEAD_BYTES } from '../work.ts';
@@ -186,15 +187,20 @@ function fillStream(stream: Stream, rows: Rows): void {
   let group: Group;
   let consumer: Consumer;
   const handlers: Readonly<Record<string, (row: StreamRow) => void>> = {
-    entry: (row) => stream.add(idOf(row[1]), row.slice(2)),
+    entry: (row) => stream.add(strictId(row[1]), row.slice(2)),
     stream([, lastId, added, maxDeletedId]) {
-      stream.lastId = idOf(lastId);
+      stream.lastId = strictId(lastId);
       stream.entriesAdded = Number(added);
-      stream.maxDeletedId = idOf(maxDeletedId);
+      stream.maxDeletedId = strictId(maxDeletedId);
       stream.save();
     },
     group([, name, lastId, entriesRead]) {
-      group = { name, number: stream.nextNumber(), lastId: idOf(lastId), entriesRead: Number(entriesRead) };
+      group = {
+        name,
+        number: stream.nextNumber(),
+        lastId: strictId(lastId),
+        entriesRead: Number(entriesRead),
+      };
       stream.saveGroup(group);
     },
     consumer([, , name, seenMs, activeMs]) {
@@ -202,7 +208,7 @@ function fillStream(stream: Stream, rows: Rows): void {
       stream.saveConsumer(group, consumer);
     },
     delivered: ([, , , id, atMs, count]) =>
-      stream.deliver(group, consumer, idOf(id), Number(atMs), Number(count)),
+      stream.deliver(group, consumer, strictId(id), Number(atMs), Number(count)),
   };
   rows((row) => handlers[row[0] as string]?.(row as StreamRow));
 }

@@ -6,8 +6,18 @@ import { blocking, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { oneKey, subcommandKey } from '../key-spec.ts';
 import { OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
-import { boundId, entryReply, formatId, ID_MAX, looseId, parseId, strictId } from '../stream.ts';
-import type { Consumer, Entry, Group, Stream, StreamId } from '../stream.ts';
+import {
+  boundId,
+  formatId,
+  ID_MAX,
+  ID_MIN,
+  looseId,
+  nextId,
+  parseId,
+  strictId,
+  type StreamId,
+} from '../stream-id.ts';
+import { entryReply, type Consumer, type Entry, type Group, type Stream } from '../stream.ts';
 import {
   deleteEntry,
   deletionOf,
@@ -199,7 +209,7 @@ function xreadgroup(db: Database, args: Args): Reply {
     claims &&= isNew;
     const entries = isNew
       ? (claims ? claimAndDeliver : deliverNew)(db, stream, group, consumer, options)
-      : stream.pending(group, consumer, after + 1n, ID_MAX, count).map((delivery) => {
+      : stream.pending(group, consumer, nextId(after), ID_MAX, count).map((delivery) => {
           const entry = stream.entry(delivery.id);
           if (entry.fields !== null) stream.deliver(group, consumer, entry.id, db.nowMs, delivery.count + 1);
           return entry;
@@ -207,7 +217,7 @@ function xreadgroup(db: Database, args: Args): Reply {
     if (isNew && entries.length === 0) idle.push(key);
     else {
       found.push([key, entries]);
-      const hasClaimed = claims && stream.delivery(group, entries[0]?.id ?? 0n) !== undefined;
+      const hasClaimed = claims && stream.delivery(group, entries[0]?.id ?? ID_MIN) !== undefined;
       finish(db, key, stream, group, consumer, hasClaimed || (isNew && !options.isAcknowledged));
     }
   }
@@ -256,7 +266,7 @@ function deliverNew(
   consumer: Consumer,
   options: ReadOptions,
 ): Entry[] {
-  const entries = stream.range(group.lastId + 1n, ID_MAX, options.count);
+  const entries = stream.range(nextId(group.lastId), ID_MAX, options.count);
   for (const { id } of entries) {
     advance(stream, group, id);
     if (!options.isAcknowledged) stream.deliver(group, consumer, id, db.nowMs, 1);
@@ -322,7 +332,7 @@ function xclaim(db: Database, args: Args): Reply {
   const ids: StreamId[] = [];
   for (let id = parseId(args[5]); id !== null; id = parseId(args[5 + ids.length])) ids.push(id);
   const flags = new Set<string>();
-  let [atMs, retries, lastId] = [-1, -1, 0n];
+  let [atMs, retries, lastId] = [-1, -1, ID_MIN];
   for (let at = 5 + ids.length; at < args.length; at++) {
     const name = option(args[at]);
     const number = (): number =>
@@ -342,15 +352,16 @@ function xclaim(db: Database, args: Args): Reply {
   if (isDelivery && lastId > group.lastId) advance(stream, group, lastId);
   else if (lastId > group.lastId) group.lastId = lastId;
   const consumer = consumerOf(db, key, stream, group, consumerName);
-  const claimed = ids.flatMap((id) => {
+  const claimed: Entry[] = [];
+  for (const id of ids) {
     const entry = stream.entry(id, flags.has('justid'));
     if (entry.fields === null) {
       stream.acknowledge(group, id);
-      return [];
+      continue;
     }
     const delivery = stream.delivery(group, id);
     if (delivery === undefined ? !flags.has('force') : idleMsMin > 0 && db.nowMs - delivery.atMs < idleMsMin)
-      return [];
+      continue;
     const count = retries >= 0 ? retries : (delivery?.count ?? 1) + Number(!flags.has('justid'));
     stream.deliver(
       group,
@@ -359,8 +370,8 @@ function xclaim(db: Database, args: Args): Reply {
       atMs < 0 || (atMs > db.nowMs && !db.isImport) ? db.nowMs : atMs,
       count,
     );
-    return [entry];
-  });
+    claimed.push(entry);
+  }
   finish(db, key, stream, group, consumer, claimed.length > 0);
   return claimedReply(claimed, flags.has('justid'));
 }
@@ -388,9 +399,10 @@ function xautoclaim(db: Database, args: Args): Reply {
   const deleted: string[] = [];
   for (let attempts = count * ATTEMPTS_PER_CLAIM; ; attempts--) {
     const [delivery] = stream.pending(group, undefined, next, ID_MAX, 1);
-    next = delivery?.id ?? 0n;
+    next = delivery?.id ?? ID_MIN;
     if (delivery === undefined || attempts === 0 || claimed.length + deleted.length === count) break;
-    const entry = stream.entry(next++, isIdOnly);
+    const entry = stream.entry(next, isIdOnly);
+    next = nextId(next);
     if (entry.fields === null) {
       stream.acknowledge(group, entry.id);
       deleted.push(formatId(entry.id));

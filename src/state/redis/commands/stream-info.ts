@@ -4,7 +4,8 @@ import { read, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { oneKey, subcommandKey } from '../key-spec.ts';
 import { map, NULL_ARRAY, type Reply } from '../../../api/redis/reply.ts';
-import { boundId, entryReply, formatId, ID_MAX, type Group, type Stream } from '../stream.ts';
+import { boundId, formatId, ID_MAX, ID_MIN } from '../stream-id.ts';
+import { entryReply, type Group, type Stream } from '../stream.ts';
 import { groupAt, namedGroup, subcommandSyntaxError } from './stream-groups.ts';
 import { existingStream, nodeCount } from './streams.ts';
 
@@ -17,12 +18,18 @@ export const streamInfoCommands: readonly Command[] = [
   read('xinfo|consumers', 4, 'slow random', subcommandKey('RO access'), consumersInfo),
 ];
 
-const fields = (values: Readonly<Record<string, Reply>>): Reply =>
-  map(Object.entries(values).flatMap((pair) => pair));
+type Fields = Readonly<Record<string, Reply>>;
+
+/** A map with the fields of all parts. Merging the objects would take longer than the rest of a command. */
+function fields(...parts: readonly Fields[]): Reply {
+  const items: Reply[] = [];
+  for (const part of parts) for (const name in part) items.push(name, part[name] as Reply);
+  return map(items);
+}
 
 function pendingSummary(db: Database, [, key, name]: Args): Reply {
   const [stream, group] = groupAt(db, key, name);
-  const [first] = stream.pending(group, undefined, 0n, ID_MAX, 1);
+  const [first] = stream.pending(group, undefined, ID_MIN, ID_MAX, 1);
   if (first === undefined) return [0, null, null, NULL_ARRAY];
   const counts = stream
     .consumers(group)
@@ -46,7 +53,7 @@ function pendingEntries(db: Database, args: Args): Reply {
     .map(({ id, consumer, atMs, count }) => [formatId(id), consumer, Math.max(0, db.nowMs - atMs), count]);
 }
 
-function progressOf(stream: Stream, group: Group): Record<string, Reply> {
+function progressOf(stream: Stream, group: Group): Fields {
   const { lastId, entriesRead } = group;
   return {
     'last-delivered-id': formatId(lastId),
@@ -57,14 +64,14 @@ function progressOf(stream: Stream, group: Group): Record<string, Reply> {
 
 function groupsInfo(db: Database, [, , key]: Args): Reply {
   const stream = existingStream(db, key);
-  return stream.groups().map((group) =>
-    fields({
-      name: group.name,
-      consumers: stream.consumerCount(group),
-      pending: stream.pendingCount(group),
-      ...progressOf(stream, group),
-    }),
-  );
+  return stream
+    .groups()
+    .map((group) =>
+      fields(
+        { name: group.name, consumers: stream.consumerCount(group), pending: stream.pendingCount(group) },
+        progressOf(stream, group),
+      ),
+    );
 }
 
 function consumersInfo(db: Database, args: Args): Reply {
@@ -98,24 +105,21 @@ function streamInfo(db: Database, args: Args): Reply {
     'recorded-first-entry-id': formatId(stream.idAt(0)),
   };
   const entries = (count: number, isReverse = false): Reply[] =>
-    stream.range(0n, ID_MAX, count, isReverse).map(entryReply);
+    stream.range(ID_MIN, ID_MAX, count, isReverse).map(entryReply);
   if (isFull)
-    return fields({
-      ...common,
+    return fields(common, {
       entries: entries(count),
       groups: stream.groups().map((group) => fullGroup(stream, group, count)),
     });
   const ends = { 'first-entry': entries(1)[0] ?? null, 'last-entry': entries(1, true)[0] ?? null };
-  return fields({ ...common, groups: stream.groupCount, ...ends });
+  return fields(common, { groups: stream.groupCount }, ends);
 }
 
 function fullGroup(stream: Stream, group: Group, limit: number): Reply {
-  return fields({
-    name: group.name,
-    ...progressOf(stream, group),
+  return fields({ name: group.name }, progressOf(stream, group), {
     'pel-count': stream.pendingCount(group),
     pending: stream
-      .pending(group, undefined, 0n, ID_MAX, limit)
+      .pending(group, undefined, ID_MIN, ID_MAX, limit)
       .map(({ id, consumer, atMs, count }) => [formatId(id), consumer, atMs, count]),
     consumers: stream.consumers(group).map((consumer) =>
       fields({
@@ -124,7 +128,7 @@ function fullGroup(stream: Stream, group: Group, limit: number): Reply {
         'active-time': consumer.activeMs,
         'pel-count': stream.pendingCount(group, consumer),
         pending: stream
-          .pending(group, consumer, 0n, ID_MAX, limit)
+          .pending(group, consumer, ID_MIN, ID_MAX, limit)
           .map(({ id, atMs, count }) => [formatId(id), atMs, count]),
       }),
     ),

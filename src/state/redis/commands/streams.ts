@@ -5,8 +5,19 @@ import { blocking, read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { noKeys, oneKey, type KeySpec } from '../key-spec.ts';
 import { map, NULL_ARRAY, OK, type Reply } from '../../../api/redis/reply.ts';
-import { boundId, entryReply, formatId, ID_MAX, PART_MAX, Stream, strictId } from '../stream.ts';
-import type { Entry, Group, StreamId } from '../stream.ts';
+import {
+  boundId,
+  formatId,
+  haveSameTime,
+  ID_MAX,
+  ID_MIN,
+  idAtTime,
+  nextId,
+  strictId,
+  type StreamId,
+} from '../stream-id.ts';
+import { entryReply, Stream, type Entry, type Group } from '../stream.ts';
+import { flatten } from './scanning.ts';
 
 /** Redis trims with `~` by whole nodes, which have these limits, and by at most a hundred full nodes at once. */
 const NODE_ENTRIES_MAX = 100;
@@ -164,14 +175,16 @@ function xadd(db: Database, args: Args): Reply {
   // An entry is one page, which a restore sends in one log entry.
   if (fields.reduce((bytes, { length }) => bytes + length, 0) > limits.valueBytesCeiling)
     fail('Elements are too large to be stored');
-  let id = text === '*' ? BigInt(db.nowMs) << 64n : givenId(text);
-  if (id === 0n && !text.endsWith('*')) fail('The ID specified in XADD must be greater than 0-0');
+  let id = text === '*' ? idAtTime(db.nowMs) : givenId(text);
+  if (id === ID_MIN && !text.endsWith('*')) fail('The ID specified in XADD must be greater than 0-0');
   const stream = streamAt(db, args[1]);
   if (!options.creates && db.typeOf(args[1]) === null) return null;
   const { lastId } = stream;
   if (lastId === ID_MAX) fail('The stream has exhausted the last possible ID, unable to add more items');
-  const continues = text.endsWith('-*') && id >> 64n === lastId >> 64n && (lastId & PART_MAX) !== PART_MAX;
-  if (id <= lastId && (text === '*' || continues)) id = lastId + 1n;
+  if (id <= lastId) {
+    const next = nextId(lastId);
+    if (text === '*' || (text.endsWith('-*') && haveSameTime(id, next))) id = next;
+  }
   if (id <= lastId) fail('The ID specified in XADD is equal or smaller than the target stream top item');
   stream.add(id, fields);
   db.changed(args[1], 'xadd');
@@ -248,7 +261,7 @@ function xdelex(db: Database, args: Args): Reply {
 function xsetid(db: Database, args: Args): Reply {
   const id = strictId(args[2]);
   let entriesAdded: number | null = null;
-  let maxDeletedId = 0n;
+  let maxDeletedId = ID_MIN;
   for (let at = 3; at < args.length; at += 2) {
     const value = args[at + 1] ?? syntaxError();
     if (choice(args[at], 'entriesadded', 'maxdeletedid') === 0)
@@ -266,7 +279,7 @@ function xsetid(db: Database, args: Args): Reply {
     fail('The entries_added specified in XSETID is smaller than the target stream length');
   stream.lastId = id;
   stream.entriesAdded = entriesAdded ?? stream.entriesAdded;
-  stream.maxDeletedId = maxDeletedId || stream.maxDeletedId;
+  if (maxDeletedId !== ID_MIN) stream.maxDeletedId = maxDeletedId;
   stream.save();
   db.changed(args[1], 'xsetid');
   return OK;
@@ -341,8 +354,8 @@ export function readReply(
   found: readonly (readonly [key: string, entries: readonly Entry[]])[],
 ): Reply {
   if (found.length === 0) return NULL_ARRAY;
-  const items = found.map(([key, entries]): Reply[] => [key, entries.map(entryReply)]);
-  return db.resp === 3 ? map(items.flatMap((pair) => pair)) : items;
+  const items = found.map(([key, entries]): [Reply, Reply] => [key, entries.map(entryReply)]);
+  return db.resp === 3 ? map(flatten(db, items)) : items;
 }
 
 function xread(db: Database, args: Args): Reply {
@@ -353,12 +366,12 @@ function xread(db: Database, args: Args): Reply {
       fail(
         'The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
       );
-    if (ids[at] === '+' && stream.length > 0)
-      return { key, stream, after: stream.idAt(stream.length - 1) - 1n };
-    return { key, stream, after: ids[at] === '$' || ids[at] === '+' ? stream.lastId : strictId(ids[at]) };
+    const after = ids[at] === '$' || ids[at] === '+' ? stream.lastId : strictId(ids[at]);
+    const first = ids[at] === '+' && stream.length > 0 ? stream.idAt(stream.length - 1) : nextId(after);
+    return { key, stream, after, first };
   });
   const found = sources
-    .map(({ key, stream, after }) => [key, stream.range(after + 1n, ID_MAX, count)] as const)
+    .map(({ key, stream, first }) => [key, stream.range(first, ID_MAX, count)] as const)
     .filter(([, entries]) => entries.length > 0);
   if (found.length > 0 || blockMs === null) return readReply(db, found);
   // `$` and `+` must keep the meanings that they have now.

@@ -6,15 +6,8 @@
  */
 import { encodeText, Reader } from '../../../../api/redis/encoding.ts';
 import type { Commands } from '../../../../api/collections/commands.ts';
-import {
-  decodeId,
-  formatId,
-  prefixOf,
-  Stream,
-  type Delivery,
-  type Group,
-  type StreamId,
-} from '../../../../state/redis/stream.ts';
+import { formatId, ID_MIN, idOfKey, type StreamId } from '../../../../state/redis/stream-id.ts';
+import { prefixOf, Stream, type Delivery, type Group } from '../../../../state/redis/stream.ts';
 import { variadic } from './patches.ts';
 import { mapDiff, type Versions } from './tree-diff.ts';
 
@@ -25,8 +18,6 @@ const PREFIX_BYTES = prefixOf({ number: 0 }).length;
 type Member = readonly [group: Group, member: string];
 
 type Claim = readonly [group: Group, delivery: Delivery];
-
-const ascending = (a: StreamId, b: StreamId): number => Number(a - b);
 
 export class StreamPatch {
   readonly #key: string;
@@ -46,14 +37,14 @@ export class StreamPatch {
     const before = (this.#before = new Stream(versions.before));
     const after = (this.#after = new Stream(versions.after));
     const entries = mapDiff(versions, TREE.entries);
-    this.#added = entries.written.map(([id]) => decodeId(id));
-    this.#removed = entries.removed.map(decodeId);
+    this.#added = entries.written.map(([id]) => idOfKey(id));
+    this.#removed = entries.removed.map(idOfKey);
     const { written, removed } = mapDiff(versions, TREE.groups);
     this.#groups = { written: written.map(([name]) => after.group(name) as Group), removed };
     const pending = this.#memberDiff(TREE.pending);
     this.#claims = pending.written.map(([group, id]) => [
       group,
-      after.delivery(group, decodeId(id)) as Delivery,
+      after.delivery(group, idOfKey(id)) as Delivery,
     ]);
     this.#acknowledged = pending.removed;
     const isMissing = (id: StreamId): boolean =>
@@ -90,12 +81,12 @@ export class StreamPatch {
     if (after.lastId < before.lastId || added.some((id) => id <= before.lastId || id > after.lastId))
       return null;
     // XSETID cannot reset the highest deleted id to zero.
-    if (after.maxDeletedId === 0n && (before.maxDeletedId > 0n || deleted.length > 0)) return null;
+    if (after.maxDeletedId === ID_MIN && (before.maxDeletedId > ID_MIN || deleted.length > 0)) return null;
     return [
       ...this.#groups.removed.map((name) => ['XGROUP', 'DESTROY', key, name]),
       ...this.#createGroups(),
       ...this.#add(added),
-      ...this.#acknowledged.map(([{ name }, id]) => ['XACK', key, name, formatId(decodeId(id))]),
+      ...this.#acknowledged.map(([{ name }, id]) => ['XACK', key, name, formatId(idOfKey(id))]),
       ...this.#claim(this.#claims),
       ...this.#updateConsumers(),
       ...variadic(['XDEL', key], deleted.map(formatId)),
@@ -106,7 +97,7 @@ export class StreamPatch {
 
   #add(ids: readonly StreamId[]): Commands {
     return ids
-      .toSorted(ascending)
+      .toSorted()
       .map((id) => ['XADD', this.#key, formatId(id)].concat(this.#after.entry(id).fields ?? ['', '']));
   }
 
