@@ -45,6 +45,27 @@ interface Parameter {
 
 type Parameters = Readonly<Record<string, Parameter>>;
 
+/** Some parameters, by their names in lower case. A lookup of one name does not build the parameters of the other groups. */
+interface Group {
+  readonly names: (client: RedisClient) => string[];
+  readonly find: (client: RedisClient, name: string) => Parameter | undefined;
+}
+
+/** A group with a parameter for each field of an object that depends on the client. */
+const groupOf = <T>(
+  fieldsOf: (client: RedisClient) => Readonly<Record<string, T>> | undefined,
+  build: (value: T, client: RedisClient, name: string) => Parameter,
+): Group => ({
+  names: (client) => Object.keys(fieldsOf(client) ?? {}),
+  find(client, name) {
+    const fields = fieldsOf(client) ?? {};
+    return Object.hasOwn(fields, name) ? build(fields[name] as T, client, name) : undefined;
+  },
+});
+
+const listed = (parametersOf: (client: RedisClient) => Parameters | undefined): Group =>
+  groupOf(parametersOf, (parameter) => parameter);
+
 /** Valkey's names for two parameters of the slow log. */
 export const SLOW_LOG_ALIASES: Readonly<Record<string, keyof SlowLogSettings>> = {
   'commandlog-execution-slower-than': 'slowlog-log-slower-than',
@@ -63,9 +84,6 @@ const integerIn =
     set(Math.min(amount, Number.MAX_SAFE_INTEGER), changes);
     return undefined;
   };
-
-const mapValues = <T>(rows: Iterable<readonly [string, T]>, of: (value: T, name: string) => Parameter) =>
-  Object.fromEntries(Array.from(rows, ([name, value]) => [name.toLowerCase(), of(value, name)]));
 
 /** Redis accepts each parameter about replicas under an older name too. */
 const withOldNames = (fields: Fields): Fields =>
@@ -131,60 +149,69 @@ const maxmemory = (name: string): Parameter => ({
   },
 });
 
-/** `isAllowed` is false if the rules of Redis grant CONFIG SET, and the setting concerns other protocols. */
-const setting = (name: SettingName, current: number, isAllowed = true): Parameter => ({
-  get: () => current,
-  set: (value, { settings }) =>
-    isAllowed
-      ? (settingFault(name, (settings[name] = parseSetting(name, value) ?? NaN)) ?? undefined)
-      : 'only an administrator can change this setting',
-});
+/** Where the rules of Redis grant CONFIG SET, they do not cover the settings of other protocols. */
+function maySet(
+  { principal: { enforcedPermissions: permissions } }: RedisClient,
+  name: SettingName,
+): boolean {
+  return (
+    name.startsWith('redis') ||
+    permissions?.hasRules !== true ||
+    permissions.administersAllProtocols('config|set')
+  );
+}
 
-/** The parameters that all servers share. */
-function clusterParameters(client: RedisClient): Parameters {
-  const { service } = client.setup;
-  const { store, activity } = service;
-  const permissions = client.principal.enforcedPermissions;
-  const setsAll = permissions?.hasRules !== true || permissions.administersAllProtocols('config|set');
-  const slowLog = (name: keyof SlowLogSettings): Parameter => ({
-    get: () => activity.slowLog.settings[name],
+type Builder = (client: RedisClient) => Parameter;
+
+const setting =
+  (name: SettingName): Builder =>
+  (client) => ({
+    get: () => client.setup.service.settings.values[name],
+    set: (value, { settings }) =>
+      maySet(client, name)
+        ? (settingFault(name, (settings[name] = parseSetting(name, value) ?? NaN)) ?? undefined)
+        : 'only an administrator can change this setting',
+  });
+
+const slowLog =
+  (name: keyof SlowLogSettings): Builder =>
+  ({ setup }) => ({
+    get: () => setup.service.activity.slowLog.settings[name],
     set: integerIn(slowLogMin(name), Infinity, (amount, changes) => (changes.slowLog[name] = amount)),
   });
-  return {
-    ...Object.fromEntries(MAXMEMORY_PARAMETERS.map((name) => [name, maxmemory(name)])),
-    ...mapValues(Object.entries(service.settings.values), (value, name) =>
-      setting(name as SettingName, value, setsAll || name.startsWith('redis')),
-    ),
-    ...mapValues(Object.entries(activity.slowLog.settings), (_, name) =>
-      slowLog(name as keyof SlowLogSettings),
-    ),
-    ...mapValues(Object.entries(SLOW_LOG_ALIASES), slowLog),
-    'tracking-table-max-keys': setting('redisTrackedKeysMax', store.settings.redisTrackedKeysMax),
-    timeout: {
-      get: () => Math.ceil(store.settings.redisIdleMsMax / 1_000),
-      set: integerIn(0, SETTINGS.redisIdleMsMax.max / 1_000, (seconds, { settings }) => {
-        settings.redisIdleMsMax = 1_000 * seconds;
-      }),
+
+/** The parameters that all servers share. */
+const CLUSTER_PARAMETERS: Readonly<Record<string, Builder>> = {
+  ...Object.fromEntries([
+    ...MAXMEMORY_PARAMETERS.map((name) => [name, () => maxmemory(name)] as const),
+    ...Object.keys(SETTINGS).map((name) => [name.toLowerCase(), setting(name as SettingName)] as const),
+    ...Object.entries(SLOW_LOG_ALIASES).map(([alias, name]) => [alias, slowLog(name)] as const),
+  ]),
+  'tracking-table-max-keys': setting('redisTrackedKeysMax'),
+  timeout: ({ setup }) => ({
+    get: () => Math.ceil(setup.service.store.settings.redisIdleMsMax / 1_000),
+    set: integerIn(0, SETTINGS.redisIdleMsMax.max / 1_000, (seconds, { settings }) => {
+      settings.redisIdleMsMax = 1_000 * seconds;
+    }),
+  }),
+  [OUTPUT_LIMITS]: ({ setup }) => ({
+    get: () => formatOutputLimits(setup.service.store.settings),
+    set(value, { settings }) {
+      const parsed = parseOutputLimits(value);
+      if (typeof parsed === 'string') return parsed;
+      if (parsed.limitsOthers === true)
+        return 'kvraft pauses a normal client that does not read, so its limits are always 0';
+      return void Object.assign(settings, parsed.subscribers);
     },
-    [OUTPUT_LIMITS]: {
-      get: () => formatOutputLimits(store.settings),
-      set(value, { settings }) {
-        const parsed = parseOutputLimits(value);
-        if (typeof parsed === 'string') return parsed;
-        if (parsed.limitsOthers === true)
-          return 'kvraft pauses a normal client that does not read, so its limits are always 0';
-        return void Object.assign(settings, parsed.subscribers);
-      },
-    },
-    'notify-keyspace-events': {
-      get: (view) => view.redisEvents,
-      set: (value, changes) =>
-        (changes.events = normalizeEvents(value)) === null
-          ? "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
-          : undefined,
-    },
-  };
-}
+  }),
+  'notify-keyspace-events': () => ({
+    get: (view) => view.redisEvents,
+    set: (value, changes) =>
+      (changes.events = normalizeEvents(value)) === null
+        ? "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
+        : undefined,
+  }),
+};
 
 const yesOrNo = (get: () => boolean, set: (isOn: boolean) => void): Parameter => ({
   get: () => (get() ? 'yes' : 'no'),
@@ -277,26 +304,46 @@ function aclParameters(client: RedisClient): Parameters {
   };
 }
 
-/** The parameters that have a value, by their names in lower case. */
-export function parametersOf(client: RedisClient): Parameters {
-  const { cluster, service } = client.setup;
-  return {
-    ...mapValues(service.redis.inertParameters.remembered, (_, name) => inert(client, name)),
-    ...mapValues(Object.entries(fixedValues(client)), (value, name) =>
-      isInert(name) ? inert(client, name, value) : fixed(value),
-    ),
-    ...clusterParameters(client),
-    ...aclParameters(client),
-    ...(cluster.replication !== undefined && roleParameters(client, cluster.replication.role)),
-    ...(cluster.snapshots !== undefined && fileParameters(cluster.snapshots)),
-    ...(cluster.certificates !== undefined && tlsParameters(cluster.certificates)),
-  };
+/** The first group with a name decides. */
+const GROUPS: readonly Group[] = [
+  groupOf(
+    () => CLUSTER_PARAMETERS,
+    (build, client) => build(client),
+  ),
+  groupOf(
+    ({ setup }) => setup.service.activity.slowLog.settings,
+    (_value, client, name) => slowLog(name as keyof SlowLogSettings)(client),
+  ),
+  listed(aclParameters),
+  listed(
+    (client) =>
+      client.setup.cluster.replication && roleParameters(client, client.setup.cluster.replication.role),
+  ),
+  listed(({ setup: { cluster } }) => cluster.snapshots && fileParameters(cluster.snapshots)),
+  listed(({ setup: { cluster } }) => cluster.certificates && tlsParameters(cluster.certificates)),
+  groupOf(fixedValues, (value, client, name) => (isInert(name) ? inert(client, name, value) : fixed(value))),
+  groupOf(
+    ({ setup }) => Object.fromEntries(setup.service.redis.inertParameters.remembered),
+    (_value, client, name) => inert(client, name),
+  ),
+];
+
+/** The names of the parameters that have a value. They can repeat. */
+export const parameterNames = (client: RedisClient): string[] => GROUPS.flatMap(({ names }) => names(client));
+
+/** Returns undefined unless the parameter has a value. The name is in lower case. */
+export function parameterOf(client: RedisClient, name: string): Parameter | undefined {
+  for (const { find } of GROUPS) {
+    const parameter = find(client, name);
+    if (parameter !== undefined) return parameter;
+  }
+  return undefined;
 }
 
 /** Returns null for an unknown parameter. */
-export function setterOf(client: RedisClient, known: Parameters, name: string): Setter | null {
+export function setterOf(client: RedisClient, name: string): Setter | null {
   if (name === 'requirepass') return setPassword;
-  const parameter = Object.hasOwn(known, name) ? known[name] : undefined;
+  const parameter = parameterOf(client, name);
   if (parameter === undefined) return isInert(name) ? inert(client, name).set : null;
   return client.isReadOnly ? withoutClusterEffect(client, name, parameter.set) : parameter.set;
 }

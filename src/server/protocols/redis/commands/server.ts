@@ -2,6 +2,7 @@
 import type { AccessChange } from '../../../../api/access-change.ts';
 import { map, OK } from '../../../../api/redis/reply.ts';
 import { accessFailure } from '../../../../api/wire/access-changes.ts';
+import { literalPrefix } from '../../../../base/glob.ts';
 import type { ResultOrTask, Handlers, RedisClient } from '../redis-client.ts';
 import { LOADING_FILES } from '../replication.ts';
 import { error, matching, SYNTAX_ERROR } from '../wire/resp-replies.ts';
@@ -10,15 +11,21 @@ import { setRequiredPassword } from '../acl/user-changes.ts';
 import { asAdministrator } from './as-administrator.ts';
 import { info, lastSave } from './info.ts';
 import { maxmemoryChange } from './maxmemory.ts';
-import { Changes, parametersOf, setterOf, TLS_PARAMETERS } from './parameters.ts';
+import { Changes, parameterNames, parameterOf, setterOf, TLS_PARAMETERS } from './parameters.ts';
 import { waitForReplicas } from './wait.ts';
 
 function getParameters(client: RedisClient, args: readonly string[]): ResultOrTask {
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
   return client.read((view) => {
-    const all = parametersOf(client);
-    const names = matching(Object.keys(all), patterns);
-    return Array.isArray(names) ? map(names.flatMap((name) => [name, String(all[name]?.get(view))])) : names;
+    const hasWildcards = patterns.some((pattern) => literalPrefix(pattern) !== pattern);
+    const names = matching([...new Set(hasWildcards ? parameterNames(client) : patterns)], patterns);
+    if (!Array.isArray(names)) return names;
+    const items: string[] = [];
+    for (const name of names) {
+      const parameter = parameterOf(client, name);
+      if (parameter !== undefined) items.push(name, String(parameter.get(view)));
+    }
+    return map(items);
   }, client.answersLocally);
 }
 
@@ -27,12 +34,11 @@ const setFailure = (name: string, reason: string) =>
 
 function setParameters(client: RedisClient, args: readonly string[]): ResultOrTask {
   if (args.length % 2 !== 0) return SYNTAX_ERROR;
-  const known = parametersOf(client);
   const changes = new Changes();
   for (let at = 2; at < args.length; at += 2) {
     const [given = '', value = ''] = args.slice(at, at + 2);
     const name = given.toLowerCase();
-    const set = setterOf(client, known, name);
+    const set = setterOf(client, name);
     if (set === null)
       return error(`ERR Unknown option or number of arguments for CONFIG SET - '${given.slice(0, 128)}'`);
     const reason = set(value, changes);

@@ -8,16 +8,16 @@ const PATTERNS_BYTES_MAX = 2_048;
 export const error = (message: string): RedisError => new RedisError(message);
 export const SYNTAX_ERROR = error('ERR syntax error');
 export const NOT_AN_INTEGER = error('ERR value is not an integer or out of range');
+const TOO_COSTLY = error('ERR the pattern is too long or too complex');
 
 export const verbatim = (text: string): Reply => ({ type: 'verbatim', format: 'txt', text });
 export const push = (items: readonly Reply[]): Reply => ({ type: 'push', items });
 
 /** The names that match any of the patterns, or an error if matching could stall the server. */
 export function matching(names: readonly string[], patterns: readonly string[]): string[] | RedisError {
-  const tooCostly = error('ERR the pattern is too long or too complex');
-  if (patterns.reduce((sum, { length }) => sum + length + 1, 0) > PATTERNS_BYTES_MAX) return tooCostly;
+  if (patterns.reduce((sum, { length }) => sum + length + 1, 0) > PATTERNS_BYTES_MAX) return TOO_COSTLY;
   const results = names.map((name) => patterns.map((pattern) => matchesCheaply(pattern, name)));
-  if (results.some((each) => each.includes(null))) return tooCostly;
+  if (results.some((each) => each.includes(null))) return TOO_COSTLY;
   return names.filter((_name, at) => results[at]?.includes(true));
 }
 
