@@ -178,9 +178,12 @@ export function info(client: RedisClient, args: readonly string[]): ResultOrTask
     const texts = Object.entries(sections).flatMap(([title, fieldsOf]) => {
       if (!isWanted(client, title.toLowerCase(), wanted)) return [];
       const own = fieldsOf(client, outcome.ok ? outcome : null);
+      let text = `# ${title}\r\n`;
+      for (const name in own) text += `${name}:${own[name]}\r\n`;
       // The fields of the process come last, but do not replace others.
-      const fields = Object.entries({ ...own, ...(!client.isGuest && setup.cluster.info(title)), ...own });
-      return `# ${title}\r\n${fields.map(([name, value]) => `${name}:${value}\r\n`).join('')}`;
+      const ofProcess = client.isGuest ? {} : setup.cluster.info(title);
+      for (const name in ofProcess) if (!(name in own)) text += `${name}:${ofProcess[name]}\r\n`;
+      return text;
     });
     client.hasReadInfo = true;
     const text = texts.join('\r\n');
