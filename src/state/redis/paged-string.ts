@@ -77,7 +77,8 @@ export class PagedString implements StringView {
     if (from >= end) return '';
     this.#work.earnData(0, Math.min(end - from, this.#unearnedBytes(from, end)));
     this.#work.charge(costOfBytes(end - from));
-    const bytes = Buffer.alloc(end - from);
+    // Unlike `alloc`, this takes a short slice from the pool.
+    const bytes = Buffer.allocUnsafe(end - from).fill(0);
     for (let index = Math.floor(from / PAGE_BYTES); index * PAGE_BYTES < end; index++) {
       const start = index * PAGE_BYTES;
       const part = this.#contents(index)?.subarray(Math.max(0, from - start), end - start);
@@ -147,7 +148,7 @@ export class PagedString implements StringView {
     if (contents !== undefined) return contents;
     this.#work.charge(2 * COST.page + costOfBytes(PAGE_BYTES));
     this.#work.hold(PAGE_BYTES);
-    contents = Buffer.alloc(PAGE_BYTES);
+    contents = Buffer.allocUnsafe(PAGE_BYTES).fill(0);
     const old = this.#contents(index);
     if (old !== undefined) contents.set(old);
     this.#changed.set(index, contents);

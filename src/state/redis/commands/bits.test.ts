@@ -1,5 +1,7 @@
+import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { assertReplies } from '#test/support/state/redis/redis.js';
+import { assertReplies, Redis } from '#test/support/state/redis/redis.js';
+import { createPrng } from '../../../base/prng.ts';
 
 test('bits are numbered from the most significant one', () => {
   assertReplies([
@@ -64,4 +66,39 @@ test('BITFIELD wraps, saturates or fails on overflow', () => {
       ),
     ],
   ]);
+});
+
+test('BITCOUNT, BITPOS and BITOP agree with single bits, across the ends of words and chunks', () => {
+  const [redis, prng] = [new Redis(), createPrng(1)];
+  const lengths = [1, 2, 3, 4, 5, 4_095, 4_096, 4_099, 9_001];
+  const byteIn = (length: number): number => (prng.chance(3 / length) ? prng.below(256) : 255 * (length % 2));
+  const values = lengths.map((length) => Array.from({ length }, () => byteIn(length)));
+  const operators: Record<string, (a: number, b: number) => number> = {
+    and: (a, b) => a & b,
+    or: (a, b) => a | b,
+    one: (a, b) => a ^ b,
+    diff: (a, b) => a & ~b,
+  };
+  for (const [key, bytes] of values.entries()) redis.call('set', key, String.fromCharCode(...bytes));
+  for (const [key, bytes] of values.entries()) {
+    const bits = bytes.map((byte) => byte.toString(2).padStart(8, '0')).join('');
+    for (let round = 0; round < 8; round++) {
+      const from = prng.below(bits.length);
+      const to = from + prng.below(bits.length - from);
+      const part = bits.slice(from, to + 1);
+      assert.equal(redis.call('bitcount', key, from, to, 'bit'), part.replaceAll('0', '').length);
+      for (const bit of '01')
+        assert.equal(
+          redis.call('bitpos', key, bit, from, to, 'bit'),
+          part.includes(bit) ? from + part.indexOf(bit) : -1,
+        );
+    }
+    for (const [name, combine] of Object.entries(operators)) {
+      const otherKey = prng.below(values.length);
+      const other = values[otherKey] ?? [];
+      const length = redis.call('bitop', name, 'to', key, otherKey) as number;
+      const expected = Array.from({ length }, (_, at) => combine(bytes[at] ?? 0, other[at] ?? 0));
+      assert.equal(redis.call('get', 'to'), String.fromCharCode(...expected));
+    }
+  }
 });

@@ -1,5 +1,6 @@
 /** Commands for the bits of strings. Bit 0 is the highest bit of the first byte. */
 import { bytesOf, textOf } from '../../../base/byte-strings.ts';
+import { writeChars } from '../../../api/redis/encoding.ts';
 import { choice, fail, int64, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
@@ -71,7 +72,26 @@ function bitRange([start, end, isBits]: Range, { length }: StringView): [from: n
   return [8 * from, 8 * to];
 }
 
-const ONES = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll('0', '').length);
+/** Loops over 32-bit words are several times faster than over characters. They convert a string in chunks of this size. */
+const CHUNK_BYTES = 4 * 1024;
+const chunkBytes = /* @__PURE__ */ Buffer.allocUnsafeSlow(CHUNK_BYTES);
+const chunkWords = /* @__PURE__ */ new Int32Array(chunkBytes.buffer);
+
+/** Copies the chunk at an offset of a text to `chunkWords`, and pads its last word with zeros. Returns the number of its words. */
+function loadChunk(text: string, from: number): number {
+  const chunk = text.slice(from, from + CHUNK_BYTES);
+  const count = Math.ceil(chunk.length / 4);
+  if (count > 0) chunkWords[count - 1] = 0;
+  writeChars(chunkBytes, 0, chunk);
+  return count;
+}
+
+/** The number of set bits in a word. */
+function onesIn(word: number): number {
+  const pairs = word - ((word >>> 1) & 0x5555_5555);
+  const nibbles = (pairs & 0x3333_3333) + ((pairs >>> 2) & 0x3333_3333);
+  return Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f_0f0f, 0x0101_0101) >>> 24;
+}
 
 function bitcount(db: Database, args: Args): Reply {
   const range = rangeAt(args, 2);
@@ -81,17 +101,20 @@ function bitcount(db: Database, args: Args): Reply {
   const [from, to] = bitRange(range, value);
   db.work.charge((to - from) >>> 3);
   const part = value.slice(from >>> 3, Math.ceil(to / 8));
-  const end = to - (from & ~7);
   let count = 0;
-  for (let offset = from & 7; offset < end;) {
-    const isWholeByte = offset % 8 === 0 && offset + 8 <= end;
-    count += isWholeByte ? (ONES[part.charCodeAt(offset >>> 3)] as number) : bitAt(part, offset);
-    offset += isWholeByte ? 8 : 1;
+  for (let at = 0; at < part.length; at += CHUNK_BYTES) {
+    const words = loadChunk(part, at);
+    for (let index = 0; index < words; index++) count += onesIn(chunkWords[index] as number);
   }
+  // The first and the last byte can have bits outside the range.
+  if (from % 8 !== 0) count -= onesIn(part.charCodeAt(0) >>> (8 - (from % 8)));
+  if (to % 8 !== 0) count -= onesIn(part.charCodeAt(part.length - 1) & (255 >>> (to % 8)));
   return count;
 }
 
 const SEARCH_STEP_BITS = 8 * 4_096;
+/** For each bit, matches a byte that contains it. */
+const BYTES_WITH_BIT = [/[^\xff]/g, /[^\0]/g] as const;
 
 function bitpos(db: Database, args: Args): Reply {
   const bit = integer(args[2]);
@@ -102,14 +125,18 @@ function bitpos(db: Database, args: Args): Reply {
   const [from, to] = bitRange(range, value);
   // A large string is read in steps, because the bit is often near the start.
   const stepBits = typeof value === 'string' ? Infinity : SEARCH_STEP_BITS;
+  const candidates = BYTES_WITH_BIT[bit];
   for (let start = from; start < to; start += stepBits) {
     const end = Math.min(to, start + stepBits);
     db.work.charge((end - start) >>> 3);
     const part = value.slice(start >>> 3, Math.ceil(end / 8));
     const base = start & ~7;
     for (let offset = start - base; offset < end - base; offset++) {
-      if (part.charCodeAt(offset >>> 3) === (bit === 1 ? 0 : 255)) offset |= 7;
-      else if (bitAt(part, offset) === bit) return base + offset;
+      if (bitAt(part, offset) === bit) return base + offset;
+      if (offset % 8 !== 7) continue;
+      candidates.lastIndex = (offset + 1) / 8;
+      if (!candidates.test(part)) break;
+      offset = 8 * (candidates.lastIndex - 1) - 1;
     }
   }
   // Without an end, the string counts as followed by zeros.
@@ -121,36 +148,48 @@ const BASIC_OPERATORS = ['and', 'or', 'xor', 'not'];
 const WITH_UNION = ['diff', 'diff1', 'andor'];
 const OPERATORS = [...BASIC_OPERATORS, ...WITH_UNION, 'one'];
 
-/** Combines each byte of `result` with that of another source, which counts as padded with zeros. */
-function combine(result: Buffer, other: string, operator: string): Buffer {
+/** Replaces each word of `result` by its combination with that of another source, which counts as padded with zeros. */
+function combine(result: Int32Array, other: string, operator: string): Int32Array {
   const operation = BASIC_OPERATORS.indexOf(operator);
-  for (let at = 0; at < result.length; at++) {
-    const a = result[at] as number;
-    const b = at < other.length ? other.charCodeAt(at) : 0;
-    result[at] = operation === 0 ? a & b : operation === 1 ? a | b : a ^ b;
+  for (let from = 0; from < other.length; from += CHUNK_BYTES) {
+    const words = loadChunk(other, from);
+    for (let index = 0, at = from / 4; index < words; index++, at++) {
+      const a = result[at] as number;
+      const b = chunkWords[index] as number;
+      result[at] = operation === 0 ? a & b : operation === 1 ? a | b : a ^ b;
+    }
   }
-  return result;
+  return operator === 'and' ? result.fill(0, Math.ceil(other.length / 4)) : result;
 }
 
 /** The bits that are set in exactly one source. */
-function inOne(result: Buffer, others: readonly string[]): Buffer {
-  const repeated = Buffer.alloc(result.length);
+function inOne(result: Int32Array, others: readonly string[]): Int32Array {
+  const repeated = new Int32Array(result.length);
   for (const other of others)
-    for (let at = 0; at < other.length; at++) {
-      const several = (repeated[at] as number) | ((result[at] as number) & other.charCodeAt(at));
-      repeated[at] = several;
-      result[at] = ((result[at] as number) | other.charCodeAt(at)) & ~several;
+    for (let from = 0; from < other.length; from += CHUNK_BYTES) {
+      const words = loadChunk(other, from);
+      for (let index = 0, at = from / 4; index < words; index++, at++) {
+        const word = chunkWords[index] as number;
+        const several = (repeated[at] as number) | ((result[at] as number) & word);
+        repeated[at] = several;
+        result[at] = ((result[at] as number) | word) & ~several;
+      }
     }
   return result;
 }
 
-function resultOf(operator: string, first: string, others: readonly string[], length: number): Buffer {
-  const padded = (): Buffer => bytesOf(first.padEnd(length, '\0'));
-  if (operator === 'not') return combine(padded(), '\xff'.repeat(length), 'xor');
-  if (operator === 'one') return inOne(padded(), others);
-  if (!WITH_UNION.includes(operator))
-    return others.reduce((result, other) => combine(result, other, operator), padded());
-  const union = others.reduce<Buffer>((result, other) => combine(result, other, 'or'), Buffer.alloc(length));
+function resultOf(operator: string, first: string, others: readonly string[], length: number): Int32Array {
+  // Small buffers come from a pool, which aligns them.
+  const { buffer, byteOffset } = Buffer.allocUnsafe(4 * Math.ceil(length / 4));
+  const result: Int32Array = new Int32Array(buffer, byteOffset, Math.ceil(length / 4)).fill(
+    operator === 'not' ? -1 : 0,
+  );
+  if (!WITH_UNION.includes(operator)) {
+    combine(result, first, 'xor');
+    if (operator === 'one') return inOne(result, others);
+    return others.reduce((words, other) => combine(words, other, operator), result);
+  }
+  const union = others.reduce((words, other) => combine(words, other, 'or'), result);
   if (operator === 'andor') return combine(union, first, 'and');
   if (operator === 'diff') return combine(combine(union, first, 'and'), first, 'xor');
   return combine(combine(union, first, 'or'), first, 'xor');
@@ -169,7 +208,7 @@ function bitop(db: Database, [, name, destination, ...keys]: Args): Reply {
   const result = resultOf(operator, first, others, length);
   if (length === 0) db.delete(destination, 'del');
   else {
-    db.set(destination, textOf(result));
+    db.set(destination, textOf(new Uint8Array(result.buffer, result.byteOffset, length)));
     db.notify('$', 'set', destination);
   }
   return length;

@@ -77,8 +77,13 @@ export class Sketch {
 
   raiseAll(ranks: Uint8Array): void {
     let raised = 0;
-    for (let index = 0; index < REGISTERS; index++)
-      if (ranks[index] !== 0 && this.raise(index, ranks[index] as number)) raised++;
+    // Most registers of a small sketch are empty, so they are skipped four at a time.
+    const groups = new Int32Array(ranks.buffer, ranks.byteOffset, REGISTERS / 4);
+    for (let group = 0; group < groups.length; group++) {
+      if (groups[group] === 0) continue;
+      for (let index = 4 * group; index < 4 * group + 4; index++)
+        if (ranks[index] !== 0 && this.raise(index, ranks[index] as number)) raised++;
+    }
     this.#db.work.charge(COST_OF_REGISTERS + raised * (this.isDense ? 2 : COST.element));
   }
 

@@ -30,6 +30,11 @@ function encodeRun(rank: number, length: number): number[] {
   return stored < LONG ? [stored] : [LONG | (stored >>> 8), stored & 0xff];
 }
 
+/** The length of a run by its first byte, or 0 if it has a second one. A search would mispredict most branches on the kind of run. */
+const SHORT_LENGTHS = /* @__PURE__ */ Uint8Array.from({ length: 256 }, (_, byte) =>
+  byte >= RANKED ? 1 + (byte & 3) : byte < LONG ? 1 + byte : 0,
+);
+
 /** A run's offset in bytes, and its first register. */
 interface Position {
   readonly at: number;
@@ -93,10 +98,13 @@ export class SparseRegisters {
     let { at, first } = start;
     let previousAt = at;
     let previousFirst = first;
-    for (let next = first + this.#length(at); next <= index; next += this.#length(at)) {
+    for (;;) {
+      const shortLength = SHORT_LENGTHS[this.#byte(at)] as number;
+      const next = first + (shortLength || this.#length(at));
+      if (next > index) break;
       previousAt = at;
       previousFirst = first;
-      at += this.#size(at);
+      at += shortLength === 0 ? 2 : 1;
       first = next;
     }
     this.#work.charge(costOfBytes(at - start.at));
@@ -121,7 +129,7 @@ export class SparseRegisters {
   }
 
   #size(at: number): number {
-    return (this.#byte(at) & (RANKED | LONG)) === LONG ? 2 : 1;
+    return SHORT_LENGTHS[this.#byte(at)] === 0 ? 2 : 1;
   }
 
   #rank(at: number): number {
@@ -131,7 +139,7 @@ export class SparseRegisters {
 
   #length(at: number): number {
     const byte = this.#byte(at);
-    return 1 + (byte >= RANKED ? byte & 3 : byte < LONG ? byte : ((byte - LONG) << 8) | this.#byte(at + 1));
+    return (SHORT_LENGTHS[byte] as number) || 1 + (((byte - LONG) << 8) | this.#byte(at + 1));
   }
 
   #byte(at: number): number {
