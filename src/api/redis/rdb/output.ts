@@ -1,8 +1,10 @@
 /** Writes the lengths, numbers, strings and listpacks of RDB data. */
+import { writeChars } from '../encoding.ts';
 import { PREFIX } from './format.ts';
 import { dependsOnForm, END, LISTPACK, UNKNOWN_COUNT, type ListpackForm } from './packed.ts';
 
 const INITIAL_BYTES = 256;
+const NO_BYTES = /* @__PURE__ */ Buffer.alloc(0);
 const PROGRESS_BYTES = 64 * 1024;
 
 /** Called regularly with the size that the output is about to have. It can throw to limit that. */
@@ -22,7 +24,7 @@ export class Output {
   /** Returns what has been written, and starts again. */
   take(): Buffer {
     const bytes = this.#buffer.subarray(0, this.size);
-    this.#buffer = Buffer.allocUnsafe(INITIAL_BYTES);
+    this.#buffer = NO_BYTES;
     this.size = this.#reportedBytes = 0;
     return bytes;
   }
@@ -34,7 +36,8 @@ export class Output {
 
   /** A byte string without its length. */
   raw(text: string): this {
-    this.size += this.#reserve(text.length).write(text, this.size, 'latin1');
+    writeChars(this.#reserve(text.length), this.size, text);
+    this.size += text.length;
     return this;
   }
 
