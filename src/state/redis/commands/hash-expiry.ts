@@ -112,7 +112,7 @@ export function deadlineAt(db: Database, atMs: number, isAbsolute: boolean): Dea
 }
 
 function deadlineOf(db: Database, [name]: Args, { amount, unit }: NonNullable<Options['time']>): Deadline {
-  const atMs = integer(amount) < 0 ? null : expiryTime(amount, unit.ms, unit.isAbsolute ? 0 : db.nowMs);
+  const atMs = expiryTime(amount, unit.ms, unit.isAbsolute ? 0 : db.nowMs, 0);
   return deadlineAt(db, atMs ?? fail(`invalid expire time in '${option(name)}' command`), unit.isAbsolute);
 }
 

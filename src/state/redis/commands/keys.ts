@@ -160,17 +160,27 @@ function move(db: Database, [, key, target]: Args): Reply {
   return 1;
 }
 
-/** Converts an amount of `unitMs` after `baseMs` to a wall-clock time. Null if that does not fit in 64 bits. */
-export function expiryTime(amount: string | undefined, unitMs: number, baseMs: number): number | null {
-  const ms = integer(amount) * unitMs;
+/** Converts an amount of `unitMs` after `baseMs` to a wall-clock time. Null if it is below `amountMin`, or the time does not fit in 64 bits. */
+export function expiryTime(
+  amount: string | undefined,
+  unitMs: number,
+  baseMs: number,
+  amountMin = -Infinity,
+): number | null {
+  const units = integer(amount);
+  if (units < amountMin) return null;
+  const ms = units * unitMs;
   if (Number.isSafeInteger(Math.abs(ms) + Math.abs(baseMs))) return ms + baseMs;
   const exactMs = int64(amount) * BigInt(unitMs);
   const atMs = exactMs + BigInt(baseMs);
   return atMs > INT64_MAX || exactMs < INT64_MIN ? null : Number(atMs);
 }
 
+const ALWAYS = (): boolean => true;
+
 /** Parses NX, XX, GT and LT. Returns whether they allow a new time, given the current one or Infinity. */
 export function expiryCondition(options: readonly string[]): (atMs: number, currentMs: number) => boolean {
+  if (options.length === 0) return ALWAYS;
   const flags = options.map(
     (flag) =>
       ['nx', 'xx', 'gt', 'lt'].find((known) => known === option(flag)) ?? fail(`Unsupported option ${flag}`),

@@ -161,8 +161,8 @@ function optionsOf(
 }
 
 export function expiring(db: Database, name: string, unit: string, text: string | undefined): SetOptions {
-  const atMs = expiryTime(text, unit.startsWith('e') ? 1_000 : 1, unit.endsWith('at') ? 0 : db.nowMs);
-  if (atMs === null || integer(text) <= 0) fail(`invalid expire time in '${option(name)}' command`);
+  const atMs = expiryTime(text, unit.startsWith('e') ? 1_000 : 1, unit.endsWith('at') ? 0 : db.nowMs, 1);
+  if (atMs === null) fail(`invalid expire time in '${option(name)}' command`);
   return { when: '', returnsOld: false, expiry: atMs };
 }
 
