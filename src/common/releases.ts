@@ -17,7 +17,7 @@ export const OLDEST_RELEASE = 6;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 12;
+export const DRAFT: number = 13;
 
 /** The release that introduced each feature since `OLDEST_RELEASE`. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -48,6 +48,9 @@ const FEATURES = {
   redisGroups: 7,
   /** A plain SET counts against the limit on the changes of an entry, like every other write. */
   limitedSets: 7,
+  /** The commands that are pipelined behind a blocking pop can share its batch, and are skipped if it has to wait. */
+  chainedRequests: 7,
+--
 } as const;
 
 export type Feature = keyof typeof FEATURES;

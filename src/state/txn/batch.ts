@@ -8,6 +8,7 @@ import type { Txn } from './txn.ts';
 import { handlerOf } from './handlers.ts';
 
 const DEFERRED = failed('deferred');
+const SKIPPED = failed('not-found');
 const DONE: OpResult = { status: 'ok', version: 0 };
 
 /** Lets a replay follow the transactions of a batch, and keep them from running. */
@@ -51,7 +52,7 @@ function isHeld(txn: Txn, { lock, token }: Fence): boolean {
 
 /**
  * Commits each operation separately. After a deferred one, all the rest are deferred too, so that a retry
- * keeps their order.
+ * keeps their order. A chained Redis request shares the `not-found` of the operation before it, without running.
  */
 function runPlain(
   txn: Txn,
@@ -61,8 +62,11 @@ function runPlain(
 ): OpResult[] {
   const { ops } = batch;
   let last = DONE;
-  const apply = (op: Op): OpResult =>
-    last.status === 'deferred' ? DEFERRED : (gate?.admit(op, batch) ?? runAlone(txn, op));
+  const apply = (op: Op): OpResult => {
+    if (last.status === 'deferred') return DEFERRED;
+    if (last.status === 'not-found' && op.op === 'redis' && op.request?.isChained === true) return SKIPPED;
+    return gate?.admit(op, batch) ?? runAlone(txn, op);
+  };
   const results = new Array<OpResult>(ops.length);
   for (let at = 0; at < ops.length; at++) {
     const op = ops[at] as Op;

@@ -68,6 +68,8 @@ export class DataCommands implements Submitter {
     const ops: WriteOp[] = [];
     let writes = false;
     let isHeld = false;
+    const blockers: DataRequest[] = [];
+    let isChained = false;
     for (let at = 0; at < pipeline.length; at++) {
       const step = pipeline.requestAt(at);
       if (step === null) continue;
@@ -84,25 +86,30 @@ export class DataCommands implements Submitter {
         writes ||= others === 'taking';
       }
       if (tracker !== null) step.track(tracking, tracker);
-      ops.push({ op: 'redis', request: step.request });
+      ops.push({ op: 'redis', request: isChained ? { ...step.request, isChained } : step.request });
       writes ||= this.#needsLog(step);
       isHeld ||= subscriptions.wouldOvertake(step.request);
+      if (step.mayBlock) blockers.push(step);
+      if (step.endsGroup) break;
+      isChained ||= step.expectsElement;
     }
     if (ops.length === 0) return this.#driver.end();
     this.#submittedAt = setup.service.store.version;
-    const isImmediate = mayAnswer && !writes && pipeline.lastRequest?.mayBlock !== true;
+    const isImmediate = mayAnswer && !writes && blockers.length === 0;
     const view = isImmediate ? setup.service.readAtOnce(this.#client.principal) : null;
     if (view !== null) return this.#read(view);
     const { deadlineMs } = this.#client;
     pipeline.isBusy = true;
-    if (!writes) this.#awaitBarrier(deadlineMs);
+    if (!writes) this.#awaitBarrier(deadlineMs, blockers[0]);
     else if (isHeld)
       subscriptions.holdWrite(deadlineMs, (failure) =>
         this.#client.principal.guard.run(() =>
-          failure === null ? this.#write(ops, deadlineMs) : this.#onWritten({ ok: false, error: failure }),
+          failure === null
+            ? this.#write(ops, blockers, deadlineMs)
+            : this.#onWritten({ ok: false, error: failure }),
         ),
       );
-    else this.#write(ops, deadlineMs);
+    else this.#write(ops, blockers, deadlineMs);
   }
 
   /** Returns true if the group has to wait for `DataRequest.prepare`, which only its last step can have. */
@@ -125,17 +132,16 @@ export class DataCommands implements Submitter {
 
   // Writes.
 
-  #write(ops: readonly WriteOp[], deadlineMs: number): void {
+  #write(ops: readonly WriteOp[], blockers: readonly DataRequest[], deadlineMs: number): void {
     const { principal } = this.#client;
     const { service } = this.#client.setup;
     const { waiters, polls } = service.redis;
     polls.logBefore(ops, this.#blocked?.arrivedMs ?? this.#pipeline.startMs);
-    const last = this.#pipeline.lastRequest;
-    if (last?.mayBlock === true) {
-      const { request } = last;
-      polls.countLogged(request, 1);
+    if (blockers.length > 0) {
+      const requests = blockers.map(({ request }) => request);
+      for (const request of requests) polls.countLogged(request, 1);
       const done = (outcome: WriteOutcome): void => {
-        polls.countLogged(request, -1);
+        for (const request of requests) polls.countLogged(request, -1);
         this.#onWritten(outcome);
       };
       service.write(ops, deadlineMs, done, principal);
@@ -174,11 +180,10 @@ export class DataCommands implements Submitter {
   // Reads.
 
   /** A blocking poll, which ends its group, gives up the barrier if a later write names one of its keys. */
-  #awaitBarrier(deadlineMs: number): void {
+  #awaitBarrier(deadlineMs: number, step: DataRequest | undefined): void {
     const { principal } = this.#client;
     const { service } = this.#client.setup;
-    const step = this.#pipeline.lastRequest;
-    if (step === null || !step.isPoll || !step.mayBlock)
+    if (step?.isPoll !== true)
       return service.read(principal, deadlineMs, this.#onBarrier, false, this.#plannedReads);
     const remove = service.redis.polls.addBlocking(step.request, this.#pipeline.startMs, () => {
       step.isPoll = false;
@@ -228,8 +233,8 @@ export class DataCommands implements Submitter {
       if (answer === '') pipeline.answer(answer);
       else if (answer instanceof KvraftError) this.#fail(answer);
       else this.#finishRead(step, answer);
-      // The port commands of a block can change the user.
-      if (step.finish !== null) return false;
+      // The port commands of a block can change the user, and no later step has been submitted with a blocking one.
+      if (step.finish !== null || step.mayBlock) return false;
       if (pipeline.length === 0 || pipeline.isBusy || !pipeline.hasCapacity(Infinity)) return false;
       if (pipeline.answeredMs >= endMs) return true;
     }
@@ -279,10 +284,20 @@ export class DataCommands implements Submitter {
     this.#blocked ??= new BlockedCommand(this.#client, this, step, blocked, pipeline.startMs);
     // An early attempt must follow the write that it expects into the log.
     step.isPoll = false;
+    // A retry goes alone, and further wrong guesses would each send the rest of the group through the log.
+    for (const later of this.#waitingSteps()) later.expectsElement = false;
     if (blocked.retry !== undefined) step.request = { ...step.request, commands: [blocked.retry] };
     const refusal = this.#blocked.wait(this.#submittedAt, blocked.retryMs);
     if (refusal === null) pipeline.isBusy = true;
     else this.#fail(refusal);
+  }
+
+  /** The steps of the group that wait if they find nothing. */
+  *#waitingSteps(): Generator<DataRequest, void> {
+    for (let at = 0; at < this.#pipeline.length; at++) {
+      const step = this.#pipeline.requestAt(at);
+      if (step?.wouldWait === true) yield step;
+    }
   }
 
   resubmit(): void {
@@ -293,8 +308,8 @@ export class DataCommands implements Submitter {
   /** Ends a blocking command as if its timeout had passed, or with an error. Returns false if there is none. */
   unblock(withError: boolean): boolean {
     const pipeline = this.#pipeline;
-    const step = pipeline.length > 0 && !pipeline.hasEnded ? pipeline.lastRequest : null;
-    if (step === null || !step.wouldWait || step.unblockedBy !== null) return false;
+    const [step] = pipeline.hasEnded ? [] : this.#waitingSteps();
+    if (step === undefined || step.unblockedBy !== null) return false;
     // An attempt in flight may take an element, which the client must then get.
     if (!this.isWaiting) step.unblockedBy = withError ? 'error' : 'timeout';
     else {
@@ -319,8 +334,8 @@ export class DataCommands implements Submitter {
 }
 
 /**
- * True if a command has had no effect and must be submitted again, with all after it: its log entry was full, or it would block
- * and its result was recorded without the keys to wait for.
+ * True if a command has had no effect and must be submitted again, with all after it: its log entry was full, it was
+ * chained to a command that blocks, or it would block and its result was recorded without the keys to wait for.
  */
 const mustRepeat = ({ status, blocked }: WriteResult): boolean =>
   status === 'deferred' || (status === 'not-found' && blocked === undefined);

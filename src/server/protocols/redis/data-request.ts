@@ -17,6 +17,8 @@ export class DataRequest {
   blocker: Command | null = null;
   /** True for a write that a read barrier can answer if it finds nothing (`Polls`). */
   isPoll = false;
+  /** True for a blocking command that will probably not wait. Later commands can then join its group. */
+  expectsElement = false;
   /** How the command ends if its attempt in flight finds nothing, because its wait has ended in the meantime. */
   unblockedBy: 'timeout' | 'error' | null = null;
   /** True if the client may cache what the request reads. */
@@ -40,7 +42,7 @@ export class DataRequest {
 
   /** True if later commands must not be parsed before this one has completed. */
   get endsGroup(): boolean {
-    return this.mayBlock || this.prepare !== null || this.finish !== null;
+    return (this.wouldWait && !this.expectsElement) || this.prepare !== null || this.finish !== null;
   }
 
   /** True if the command waits when it finds nothing. XREAD and XREADGROUP do that only with BLOCK. */

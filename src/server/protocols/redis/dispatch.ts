@@ -313,7 +313,8 @@ function planData(client: RedisClient, command: Command, args: Args): Step {
   if (command.blocking !== undefined) step.blocker = command;
   // XREAD without BLOCK is an ordinary read, which later commands can follow in its group.
   if (isRead && !step.wouldWait) step.blocker = null;
-  step.isPoll = command.flags.has('poll');
+  step.expectsElement = step.mayBlock && client.setup.service.redis.polls.expectsElement(request);
+  step.isPoll = command.flags.has('poll') && !step.expectsElement;
   if (hasCursors(command, args)) resolveCursors(client, step);
   if (!command.flags.has('cursor')) return step;
   step.finish = (reply) => (done) => replyWithCursors(client, shortenCursor(client, args, reply), done);

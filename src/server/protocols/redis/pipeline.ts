@@ -36,7 +36,7 @@ export interface Driver {
 
 /**
  * The commands of one connection, from its input to its output. Commands become steps, which complete strictly in order, and each step
- * gives exactly one reply. Consecutive data commands form a group. A port command or a blocking command waits for the group before it,
+ * gives exactly one reply. Consecutive data commands form a group. A port command or a command that will probably block ends its group,
  * and nothing after it is parsed until it has completed. Changes of subscriptions are the exception: the group stays open while they
  * are in flight.
  */
@@ -112,7 +112,7 @@ export class Pipeline {
     return step instanceof DataRequest ? step : null;
   }
 
-  /** The last step of the group, if it is a data command. No other step can block, or need preparation. */
+  /** The last step of the group, if it is a data command. No other step can need preparation. */
   get lastRequest(): DataRequest | null {
     return this.requestAt(this.length - 1);
   }
@@ -162,7 +162,7 @@ export class Pipeline {
   readonly #onEagerResult = (): void => {
     if (this.#driver.isRunning) return;
     this.#answerEager();
-    this.#driver.run();
+    this.#driver.run(true);
   };
 
   /** Sends the replies that are ready, whatever the capacity, because messages can follow a confirmation at once. */

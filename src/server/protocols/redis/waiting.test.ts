@@ -280,6 +280,44 @@ test('pipelined XREADs share a read barrier unless they may wait', async (t) => 
   }
 });
 
+test('pipelined pops that find an element share a log entry, and so does XREADGROUP without BLOCK', async (t) => {
+  const redis = await (await redisStage(t)).open();
+  await redis.expect(['RPUSH q a b c', ':3'], ['XGROUP CREATE s g 0 MKSTREAM', '+OK']);
+  const groups = t.mock.method(DataCommands.prototype, 'submit');
+  await redis.expect(
+    ['BRPOPLPUSH q to 0', '$1 c'],
+    ['XREADGROUP GROUP g c STREAMS s >', '*-1'],
+    ['BLPOP none q 0', '*2 $1 q $1 a'],
+    ['LLEN q', ':1'],
+  );
+  assert.equal(groups.mock.callCount(), 1);
+});
+
+test('the commands behind a pop wait with it, even if they were in its log entry', async (t) => {
+  const stage = await redisStage(t, 2);
+  const [worker, other] = [await stage.open(1), await stage.open(1)];
+  await worker.expect(['RPUSH q a', ':1']);
+  const id = (await worker.call('CLIENT ID')).slice(1);
+  const pop = ['BLPOP q 0', 'INCR n'];
+  worker.send(...pop, ...pop, ...pop, 'BLPOP q 0.001', 'INCR n', ...pop);
+  const assertWaits = async (reply: string, count: number): Promise<void> => {
+    assert.deepEqual([await worker.next(), await worker.next()], [reply, `:${count}`]);
+    await other.until('INFO clients', /blocked_clients:1 /);
+    await other.expect(['GET n', `$1 ${count}`]);
+  };
+  await assertWaits('*2 $1 q $1 a', 1);
+  // The early attempt that follows this block finds another type.
+  await other.expect(['MULTI', '+OK'], ['RPUSH q x', '+QUEUED'], ['SET q text', '+QUEUED'], ['EXEC', /OK/]);
+  await other.expect(['DEL q', ':1'], ['GET n', '$1 1']);
+  await other.expect(['RPUSH q b', ':1']);
+  await assertWaits('*2 $1 q $1 b', 2);
+  await other.expect([`CLIENT UNBLOCK ${id}`, ':1']);
+  assert.deepEqual([await worker.next(), await worker.next()], ['*-1', ':3']);
+  await assertWaits('*-1', 4);
+  await other.expect(['RPUSH q c', ':1']);
+  assert.deepEqual([await worker.next(), await worker.next()], ['*2 $1 q $1 c', ':5']);
+});
+
 test('messages and counts cover all servers', async (t) => {
   const { open } = await redisStage(t, 3);
   const [publisher, plain, pushed] = [await open(0), await open(1), await open(2)];
