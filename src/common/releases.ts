@@ -50,7 +50,8 @@ const FEATURES = {
   limitedSets: 7,
   /** The commands that are pipelined behind a blocking pop can share its batch, and are skipped if it has to wait. */
   chainedRequests: 7,
---
+  /** RANDOMKEY does not list the first thousand keys of a large database. */
+  sampledRandomKeys: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

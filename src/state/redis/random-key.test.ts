@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Work } from './work.ts';
 import { Redis, wordsOf } from '#test/support/state/redis/redis.js';
 
 test('RANDOMKEY reaches the keys after the first thousand, also behind a long prefix', () => {
@@ -19,4 +20,12 @@ test('RANDOMKEY fits into the work budget of a script that has created many keys
     for i = 1, 4000 do redis.call('set', string.char(i % 256) .. i, 'v') end
     return redis.call('exists', redis.call('randomkey'), redis.call('randomkey'))`;
   assert.equal(new Redis().call('eval', script, 0), 2);
+});
+
+test('RANDOMKEY does not list a thousand keys of a large database', (t) => {
+  const redis = new Redis();
+  redis.call(...wordsOf('mset 2000*(key# v)'));
+  const { mock } = t.mock.method(Work.prototype, 'charge');
+  assert.match(redis.call('randomkey') as string, /^key\d+$/);
+  assert.ok(mock.callCount() < 1_000, `${mock.callCount()} charges`);
 });

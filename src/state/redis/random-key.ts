@@ -3,6 +3,7 @@
  * prefixes of the keys. It can reach any key, but favors those with a rare prefix.
  */
 import { rangeOf } from '../../api/transaction.ts';
+import { supports } from '../../common/releases.ts';
 import type { Database } from './database.ts';
 import { UNITS_PER_MS } from './work.ts';
 
@@ -16,10 +17,12 @@ const DESCENT_WORK_MAX = 20 * UNITS_PER_MS;
 export function randomKey(db: Database): string | null {
   const pick = (keys: readonly string[]): string => keys[db.random.below(keys.length)] as string;
   const descent = new Descent(db);
-  const listed = descent.keysFrom('', '', LISTED_KEYS_MAX);
+  const isLarge = supports(db.context.release, 'sampledRandomKeys') && db.size >= LISTED_KEYS_MAX;
+  const countMax = isLarge ? SAMPLE_KEYS : LISTED_KEYS_MAX;
+  const listed = descent.keysFrom('', '', countMax);
   if (listed.length === 0) return null;
   let key = pick(listed);
-  if (listed.length < LISTED_KEYS_MAX) return key;
+  if (listed.length < countMax) return key;
   for (let prefix = '', branch = listed; branch.length >= SAMPLE_KEYS;) {
     const shared = descent.sharedPrefix(prefix, branch[0] as string);
     const samples = descent.sampleBranches(shared);
