@@ -52,6 +52,8 @@ const FEATURES = {
   chainedRequests: 7,
   /** RANDOMKEY does not list the first thousand keys of a large database. */
   sampledRandomKeys: 7,
+  /** Expiry removes all expired fields of a hash at once, if few others remain. */
+  cutFields: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -110,7 +110,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const known = new KnownChanges(changes, past);
   const withheld = new WithheldValues(quotas, keys);
   const cache = new BatchCache(redis.pages);
-  const fieldRemoval = new FieldRemoval(keys, redis, cache);
+  const fieldRemoval = new FieldRemoval(keys, redis, cache, host.release);
   const removal = new Removal(storage, keys, leases, fieldRemoval);
   const atomicRemoval = new AtomicRemoval(keys, leases, options);
   const expiryMigration = new ExpiryMigration(storage, hash, keys);

@@ -156,6 +156,37 @@ test('fields leave in bounded steps, with events and statistics', () => {
   assert.deepEqual([expired, expiredFields, machine.keyCount, redis.pageCount], [0, 1_001, 0, 0]);
 });
 
+test('one step removes any number of fields if few others remain, from cluster version 7', () => {
+  for (const [release, steps] of [
+    [6, 2],
+    [7, 1],
+  ] as const)
+    for (const timed of [0, 30]) {
+      const redis = new Redis({}, release);
+      call(redis, 'HSET h 30*(permanent# v#)');
+      for (let part = 0; part < 5; part++)
+        call(redis, `HSETEX h PX ${10 + part} FIELDS 1000 1000*(f${part}:# v)`);
+      if (timed > 0) call(redis, `HSETEX h PX 5000 FIELDS ${timed} ${timed}*(later# v#)`);
+      const events = eventsOf(redis);
+      expire(redis.opened.machine, redis.nowMs);
+      redis.nowMs = 20;
+      const live = read(redis, 'HGETALL h') as string[];
+      redis.settle();
+      assert.equal(Math.min(events.length, 2), steps);
+      assert.deepEqual(new Map(pairsOf(call(redis, 'HGETALL h') as string[])), new Map(pairsOf(live)));
+      assert.deepEqual(
+        [storedLength(redis), redis.opened.machine.redis.keyStatistics.expiredFields],
+        [30 + timed, 5_000],
+      );
+      assert.ok(redis.pageCount < 150);
+      checkSaved(redis.opened);
+      redis.nowMs = 6_000;
+      expire(redis.opened.machine, redis.nowMs);
+      redis.settle();
+      assert.deepEqual([storedLength(redis), redis.opened.machine.redis.expiringHashesIn(0)], [30, 0]);
+    }
+});
+
 test('a hash disappears for all protocols with its last field, even while its record waits for removal', () => {
   const redis = new Redis({ expiredKeysMax: 1, eagerKeysMax: 1 });
   const { machine } = redis.opened;

@@ -5,7 +5,7 @@
  *     by field    hash of the field, field          → time
  *     by time     time, hash of the field, field    → empty
  *
- * An expired field is hidden, and stays stored until `removeExpired`.
+ * An expired field is hidden, and stays stored until `removeExpired` or `cutExpired`.
  */
 import { hashText, Malformed, sortable32 } from '../../api/redis/encoding.ts';
 import { timeBase, timeOffsetOf, type TimeBase, type TimeOffsets } from '../format/records.ts';
@@ -29,6 +29,8 @@ export const BY_FIELD_TREE = 1;
 
 /** Finding a live field by its index costs about as much as passing this many expired ones. */
 const SKIPPED_PER_SEARCH = 32;
+/** Cutting around this many live fields loads a few thousand pages at most. */
+const SPARED_FIELDS_MAX = 64;
 
 export class ExpiringHash {
   readonly collection: Collection;
@@ -93,14 +95,14 @@ export class ExpiringHash {
 
   /** Sets the wall-clock time at which a field expires. All fields move to `base` if that is later in `timeBase` than theirs. */
   expire(field: string, atMs: number, base: TimeBase): void {
-    this.#expire(field, atMs, base, null);
+    const { timeKey, previous } = this.#replaceTime(field, atMs, base);
+    this.addTime(timeKey);
+    if (previous !== undefined) this.#summarize(decodeScore(previous));
   }
 
   /** Like `expire` for a field without a time, but leaves its entry in the tree of times to `addTime`, and returns the key for that. */
   beginExpiry(field: string, atMs: number, base: TimeBase): string {
-    const keys: string[] = [];
-    this.#expire(field, atMs, base, keys);
-    return keys[0] as string;
+    return this.#replaceTime(field, atMs, base).timeKey;
   }
 
   /** The hash cannot be read or changed otherwise until this has had all keys of `beginExpiry`. */
@@ -108,7 +110,12 @@ export class ExpiringHash {
     this.#byTime.set(key, '');
   }
 
-  #expire(field: string, atMs: number, base: TimeBase, deferred: string[] | null): void {
+  /** Returns the key that the tree of times still lacks, and the encoded time that the field had. */
+  #replaceTime(
+    field: string,
+    atMs: number,
+    base: TimeBase,
+  ): { timeKey: string; previous: string | undefined } {
     const { epochMs, offsets } = this.#clock;
     const old = this.collection.fieldTimes;
     // The stored times start as wall-clock times, and drift as far as the cluster's clock moves against their base.
@@ -116,19 +123,18 @@ export class ExpiringHash {
     // As for keys, an imported time from before log time began would end even while the import holds it.
     const time = Math.min(Math.max(atMs, epochMs + 1), Number.MAX_SAFE_INTEGER) - driftMs;
     const key = this.#keyOf(field);
-    const previous = this.#byField.set(key, encodeScore(time));
+    const encoded = encodeScore(time);
+    const previous = this.#byField.set(key, encoded);
     if (previous !== undefined) this.#byTime.delete(previous + key);
-    if (deferred === null) this.addTime(encodeScore(time) + key);
-    else deferred.push(encodeScore(time) + key);
     const newBase = Math.max(base, old?.base ?? timeBase.log) as TimeBase;
     this.collection.fieldTimes = {
       base: newBase,
       shiftMs: driftMs - epochMs + timeOffsetOf(newBase, offsets),
       firstMs: Math.min(time, old?.firstMs ?? Infinity),
       lastMs: Math.max(time, old?.lastMs ?? -Infinity),
-      count: (deferred === null ? this.#byTime : this.#byField).count,
+      count: this.#byField.count,
     };
-    if (previous !== undefined) this.#summarize(decodeScore(previous));
+    return { timeKey: encoded + key, previous };
   }
 
   /** Removes the expiry time of a field, if it has one. */
@@ -155,6 +161,26 @@ export class ExpiringHash {
     this.#byTime.remove(0, count);
     this.#summarize(firstMs);
     return count;
+  }
+
+  /** Whether `cutExpired` is cheaper than `removeExpired`, and short enough for one log entry. */
+  get isAlmostExpired(): boolean {
+    return this.#hiddenCount > SKIPPED_PER_SEARCH * SPARED_FIELDS_MAX && this.size <= SPARED_FIELDS_MAX;
+  }
+
+  /** Removes all expired fields without reading them, by cutting off the subtrees between the live ones. Returns their number. */
+  cutExpired(): number {
+    const hidden = this.#hiddenCount;
+    const { firstMs = NaN } = this.collection.fieldTimes ?? {};
+    const [tree] = this.collection.trees;
+    const live = Array.from({ length: this.size }, (_, at) =>
+      tree.keyAt(this.#storedIndexOf(at, hidden)),
+    ).sort();
+    keepOnly(tree, live);
+    keepOnly(this.#byField, live);
+    this.#byTime.remove(0, hidden);
+    this.#summarize(firstMs);
+    return hidden;
   }
 
   /** See `Dictionary.mapKeys`. The other trees have the same order, as far as the times are equal. */
@@ -293,4 +319,14 @@ export class ExpiringHash {
     }
     return low;
   }
+}
+
+/** Removes all entries except those with these ascending keys, which need not exist. */
+function keepOnly(tree: Tree, keys: readonly string[]): void {
+  let kept = 0;
+  for (const key of keys) {
+    tree.remove(kept, tree.rank(key));
+    if (tree.get(key) !== undefined) kept++;
+  }
+  tree.remove(kept, tree.count);
 }

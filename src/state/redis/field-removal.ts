@@ -1,5 +1,6 @@
 /** Removes the expired fields of a hash that still has others. The key space removes a hash whose fields have all expired. */
 import { Malformed } from '../../api/redis/encoding.ts';
+import { supports } from '../../common/releases.ts';
 import { decodeRecord, encodeRecord, fieldDeadlinesOf, withFieldTimes } from '../format/records.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import type { FieldRemover, TakeBudget } from '../keys/removal.ts';
@@ -16,11 +17,13 @@ export class FieldRemoval implements FieldRemover {
   readonly #keys: KeySpace;
   readonly #redis: RedisState;
   readonly #cache: BatchCache;
+  readonly #release: () => number;
 
-  constructor(keys: KeySpace, redis: RedisState, cache: BatchCache) {
+  constructor(keys: KeySpace, redis: RedisState, cache: BatchCache, release: () => number) {
     this.#keys = keys;
     this.#redis = redis;
     this.#cache = cache;
+    this.#release = release;
   }
 
   remove(key: string, record: Uint8Array, take: TakeBudget): void {
@@ -50,13 +53,7 @@ export class FieldRemoval implements FieldRemover {
     const keys = this.#keys;
     const collection = openCollection('hash', this.#redis.pages, record);
     const clock = { epochMs: 0, offsets: keys.clock.offsets, hiddenThroughMs: keys.goneThroughMs };
-    const { workingSet } = collection.work;
-    let takenBytes = 0;
-    const count = new ExpiringHash(collection, clock).removeExpired((bytes) => {
-      const pageBytes = workingSet.changedBytes - takenBytes;
-      takenBytes += pageBytes;
-      return take(bytes + pageBytes);
-    });
+    const count = this.#removeFrom(new ExpiringHash(collection, clock), take);
     if (collection.length === 0) throw new Malformed();
     const view = { ...decodeRecord(record, true), version: keys.version + 1, marks: 0 };
     keys.put(
@@ -66,5 +63,21 @@ export class FieldRemoval implements FieldRemover {
     );
     collection.writePages();
     this.#redis.removedFields(key, count, false);
+  }
+
+  /** Returns the number of removed fields. */
+  #removeFrom(hash: ExpiringHash, take: TakeBudget): number {
+    if (supports(this.#release(), 'cutFields') && hash.isAlmostExpired) {
+      // This takes about as long as a whole batch.
+      take(Infinity);
+      return hash.cutExpired();
+    }
+    const { workingSet } = hash.collection.work;
+    let takenBytes = 0;
+    return hash.removeExpired((bytes) => {
+      const pageBytes = workingSet.changedBytes - takenBytes;
+      takenBytes += pageBytes;
+      return take(bytes + pageBytes);
+    });
   }
 }
