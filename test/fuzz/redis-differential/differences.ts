@@ -107,10 +107,11 @@ export const differences: Readonly<Record<string, Difference>> = {
     },
   },
   'Extreme arguments': {
-    text: 'A timeout must fit into a double, and the numbers in a stream id cannot have leading spaces. Lua reads `0x` as the number 0. LSET and LINDEX with an index beyond 32 bits, and BITFIELD SET with a value near −2^63, do not overflow as they can in Redis.',
+    text: 'A timeout must fit into a double, and the numbers in a stream id cannot have leading spaces. Lua reads `0x` as the number 0. LSET and LINDEX with an index beyond 32 bits, and BITFIELD SET with a value near −2^63, do not overflow as they can in Redis. HGETEX and HSETEX accept a key named `FIELDS`, which Valkey takes for that keyword.',
     avoids(name, args) {
       if (name.startsWith('x') && args.some((arg) => /^\(?(\d+-)?\s+\d/.test(arg))) return true;
       if (/^(eval|script)/.test(name) && args.slice(1, 3).includes('0x')) return true;
+      if (name === 'hgetex' || name === 'hsetex') return option(args[1]) === 'fields';
       if (name === 'lset' || name === 'lindex') return Math.abs(integer(args[2])) >= 2 ** 31;
       if (name === 'bitfield')
         return (
