@@ -65,7 +65,7 @@ export interface KvOptions {
    * Whether Redis requests use caches. They affect no result, so this may differ between servers, and
    * tests turn it off to check that.
    */
-  readonly hasRedisShortcuts: boolean;
+  readonly hasRedisCaches: boolean;
 }
 
 export const defaultKvOptions: KvOptions = {
@@ -94,5 +94,5 @@ export const defaultKvOptions: KvOptions = {
   recentValueBytesMax: 32 * 1024 * 1024,
   separatedBytesMin: 1024,
   valueFileBytesMin: 8 * 1024 * 1024,
-  hasRedisShortcuts: true,
+  hasRedisCaches: true,
 };

@@ -74,7 +74,7 @@ for (const [seed, unwrittenPageBytesMax] of [2 ** 30, 40_000, 2 ** 30].entries()
     const prng = createPrng(seed);
     const workingSetBytes = seed === 2 ? 32 * 1024 : 2 ** 30;
     const cached = new Redis({ unwrittenPageBytesMax, workingSetBytes });
-    const plain = new Redis({ unwrittenPageBytesMax: 0, workingSetBytes, hasRedisShortcuts: false });
+    const plain = new Redis({ unwrittenPageBytesMax: 0, workingSetBytes, hasRedisCaches: false });
     const both = [cached, plain];
     for (const redis of both) redis.call('SADD', 'one', 'member');
     let snapshot: { storage: MemoryStorage; number: number; contents: string[] } | null = null;

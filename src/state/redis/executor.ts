@@ -177,19 +177,19 @@ export class RedisExecutor {
         : failed('not-applied');
     const epochMs = clock.epochMs ?? state.adoptEpoch(origin);
     const permissions = access.isOn ? access.permissionsOf(origin.user) : null;
-    const hasShortcuts = txn.options.hasRedisShortcuts;
+    const hasCaches = txn.options.hasRedisCaches;
     work.begin(this.#parts.settings.values, commands);
     // The start and the end of an import change keys without their slots. It can neither split nor skip the writes of its source.
     const imports = isImport(request);
     const seed = work.seed(txn.stampMs, keys.version);
     const isChanged = watched !== undefined && this.#hasAnyChanged(watched);
-    const known = cache.begin(!hasShortcuts || imports);
+    const known = cache.begin(!hasCaches || imports);
     work.workingSet.canSpill = true;
     work.workingSet.changeBytesMax = imports ? Infinity : changeLimit.bytesMax;
     const context: Context = {
       state,
       work,
-      usesScriptCache: hasShortcuts,
+      usesScriptCache: hasCaches,
       stampMs: txn.stampMs,
       epochMs,
       offsets: clock.offsets,

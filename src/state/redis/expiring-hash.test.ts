@@ -48,7 +48,7 @@ test('reads and writes see exactly the live fields, however far the removal is b
   for (let seed = 0; seed < sample(8); seed++) {
     const prng = createPrng(seed);
     const options = { expiredKeysMax: 1 + prng.below(4), eagerKeysMax: 1 };
-    const [redis, twin] = [new Redis(options), new Redis({ ...options, hasRedisShortcuts: false })];
+    const [redis, twin] = [new Redis(options), new Redis({ ...options, hasRedisCaches: false })];
     const { machine } = redis.opened;
     const names = [200, 8][seed % 2] as number;
     const model: Model = new Map();

@@ -212,7 +212,7 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
         const requestMemoryBytes = world.reportsMemory === true ? (16 + serverId) * 2 ** 20 : 0;
         // The state hashes show whether a cache changes any result. Server 1 has none.
         const caches = {
-          hasRedisShortcuts: serverId !== 1,
+          hasRedisCaches: serverId !== 1,
           recentValueBytesMax: [2 ** 20, 0][serverId] ?? serverId * 2 ** 14,
         };
         const options = { ...machineOptions(world), ...caches, requestMemoryBytes };

@@ -39,7 +39,7 @@ test('a log has the same replies, work and state with and without caches', (t) =
   for (let seed = 0; seed < SEEDS; seed++) {
     const prng = createPrng(seed);
     const generator = new RedisCommands(prng, { mistakes: 0.1, memberBytes: seed % 2 === 0 ? 70 : 0 });
-    const [fast, plain] = [new Redis(OPTIONS), new Redis({ ...OPTIONS, hasRedisShortcuts: false })];
+    const [fast, plain] = [new Redis(OPTIONS), new Redis({ ...OPTIONS, hasRedisCaches: false })];
     for (let entry = 0; entry < 4; entry++) {
       const ops = Array.from({ length: 80 }, () => randomOp(fast, generator, prng));
       if (entry % 2 === 0) ops.unshift(fast.opOf({ commands: generator.growth(), watched: [] }));
