@@ -8,14 +8,13 @@
  *
  *     entry    hash u32, size of the entry u16, and for each column its length u16 and its text
  */
-import { appendFileSync, closeSync, fstatSync, readSync } from 'node:fs';
 import { inParts, rowBytes, type Row } from '../../api/collections/read.ts';
 import type { CollectionWriter } from '../../api/collections/write.ts';
 import { hashText, writeChars } from '../../api/redis/encoding.ts';
 import { textOfPart } from '../../base/byte-strings.ts';
 import { messageOf } from '../../common/errors.ts';
-import { openTemporaryFile, temporaryWriteError } from '../../common/own-directories.ts';
 import type { SourceProgress } from '../progress.ts';
+import { OverflowFile } from './overflow-file.ts';
 
 /** Writes a collection that has several parts. */
 export type LargeWriter = Pick<CollectionWriter, 'add' | 'finishAt' | 'discard'>;
@@ -48,7 +47,7 @@ export class HashOrder implements LargeWriter {
   readonly #progress: SortProgress;
   readonly #runBytes: number;
   readonly #runs: Run[] = [];
-  #file: number | null = null;
+  readonly #file = new OverflowFile();
   #buffer = Buffer.alloc(0);
   #used = 0;
   /** The size of the rows that the writer has yet to get. */
@@ -140,12 +139,9 @@ export class HashOrder implements LargeWriter {
       to += buffer.copy(bytes, to, start, this.#endOf(start));
     }
     try {
-      const file = (this.#file ??= openTemporaryFile());
-      appendFileSync(file, bytes);
-      // An earlier write can have failed halfway.
-      this.#runs.push({ start: fstatSync(file).size - bytes.length, offsets });
+      this.#runs.push({ start: this.#file.append(bytes), offsets });
     } catch (error) {
-      this.#progress.cannotSort(messageOf(temporaryWriteError(error)));
+      this.#progress.cannotSort(messageOf(error));
       return false;
     }
     this.#used = 0;
@@ -160,13 +156,13 @@ export class HashOrder implements LargeWriter {
 
   *#allRows(): Generator<readonly Row[], void> {
     yield* this.#takeRows();
-    for (let range = 0; range < RANGES && this.#file !== null; range++) {
+    for (let range = 0; range < RANGES && this.#runs.length > 0; range++) {
       for (const { start, offsets } of this.#runs) {
         const from = offsets[range] as number;
         const length = (offsets[range + 1] as number) - from;
         if (this.#used + length > this.#runBytes) yield* this.#takeRows();
         this.#reserve(length);
-        this.#used += readSync(this.#file, this.#buffer, this.#used, length, start + from);
+        this.#file.read(this.#buffer.subarray(this.#used, (this.#used += length)), start + from);
       }
       yield* this.#takeRows();
     }
@@ -199,8 +195,7 @@ export class HashOrder implements LargeWriter {
   }
 
   #clear(): void {
-    if (this.#file !== null) closeSync(this.#file);
-    this.#file = null;
+    this.#file[Symbol.dispose]();
     this.#runs.length = this.#used = 0;
   }
 }

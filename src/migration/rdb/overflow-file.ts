@@ -6,17 +6,28 @@ import { failTemporaryWrite, openTemporaryFile } from '../../common/own-director
 export class OverflowFile implements Disposable {
   #file: number | null = null;
 
-  /** Stores some items, and returns a function that reads them back. */
-  write<T>(items: readonly T[]): () => T[] {
+  /** Stores bytes, and returns their position. */
+  append(bytes: Uint8Array): number {
     const file = (this.#file ??= openTemporaryFile());
-    const bytes = serialize(items);
     try {
       appendFileSync(file, bytes);
     } catch (error) {
       failTemporaryWrite(error);
     }
     // An earlier write can have failed halfway.
-    return readerOf(file, fstatSync(file).size - bytes.length, bytes.length);
+    return fstatSync(file).size - bytes.length;
+  }
+
+  /** Fills the buffer with stored bytes. */
+  read(buffer: Buffer, position: number): Buffer {
+    readSync(this.#file as number, buffer, { position });
+    return buffer;
+  }
+
+  /** Stores some items, and returns a function that reads them back. */
+  write<T>(items: readonly T[]): () => T[] {
+    const bytes = serialize(items);
+    return readerOf(this, this.append(bytes), bytes.length);
   }
 
   [Symbol.dispose](): void {
@@ -26,12 +37,9 @@ export class OverflowFile implements Disposable {
 }
 
 const readerOf =
-  <T>(file: number, position: number, length: number) =>
-  (): T[] => {
-    const bytes = Buffer.allocUnsafe(length);
-    readSync(file, bytes, { position });
-    return deserialize(bytes) as T[];
-  };
+  <T>(file: OverflowFile, position: number, length: number) =>
+  (): T[] =>
+    deserialize(file.read(Buffer.allocUnsafe(length), position)) as T[];
 
 /** A list whose start can be moved to a file. */
 export class OverflowList<T> implements Iterable<T> {
