@@ -89,6 +89,8 @@ export interface StateMachine<Result = unknown> {
    * nothing in between. Default: false.
    */
   readonly needsReload?: boolean;
+  /** True while the rules of an earlier release apply the log, and until that reload. Default: false. */
+  readonly isFrozen?: boolean;
   /** Summarizes a command by its operation at the index `at`, or returns null if that is not possible. */
   describe?(command: Uint8Array, at?: number): CommandDescription | null;
   /** Starts to fetch the data that a command will need. It is called only while the store's prefetcher is active. */

@@ -520,6 +520,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     return snapshots.receiver.lacksSpace || reserve.isStuck;
   }
 
+  /** See `ClusterRelease.isMigrating`. */
+  get isMigrating(): boolean {
+    return this.#components.release.isMigrating;
+  }
+
   get isReceivingSnapshot(): boolean {
     return this.#components.snapshots.receiver.isActive;
   }
@@ -548,7 +553,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const engine = this.engine.status();
     return {
       ...engine,
-      waiting: this.damage.waiting || engine.waiting || release.migration,
+      waiting: this.damage.waiting || engine.waiting || release.migration(node),
       serverId: serverOf(identity.member),
       member: identity.member,
       clusterId: this.clusterId,

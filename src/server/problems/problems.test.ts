@@ -29,6 +29,7 @@ import {
   leaderless,
   legacy,
   low,
+  migrating,
   mode,
   open,
   place,
@@ -188,12 +189,14 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   ],
   'server-waiting': [
     [
-      cluster({ ...early, ...leaderless }, 'down', 'down'),
+      cluster({ ...migrating, ...leaderless }, 'down', 'down'),
       /=> .* a majority migrates/,
       'no-quorum',
       'server-down',
       'server-down',
     ],
+    [cluster(migrating), /^critical \[0\] .* index 5 of 9 => wait, and restart no server/],
+    [cluster({}, migrating), /^warning \[1\] .* => wait/],
     [
       cluster(
         {},

@@ -41,7 +41,7 @@ export class Opening {
    * although the cluster may have some. Every decision that depends on the users gets that state from here.
    */
   get whyClosed(): string {
-    if (this.#parts.machine.isFrozen) return MIGRATING;
+    if (this.#parts.machine.isFrozen || this.#parts.replica.isMigrating) return MIGRATING;
     const { isOn } = this.#parts.machine.access;
     const { config, users } = this.#setup;
     if (config.initialUsersFile !== null && !isOn)

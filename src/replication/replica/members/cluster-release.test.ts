@@ -13,9 +13,9 @@ import {
 } from '../../../common/releases.ts';
 import { MemoryStorage } from '../../../state/values/memory-storage.ts';
 import { ManualClock } from '#test/support/replication/net/transport.js';
-import type { Entry } from '../../raft/types.ts';
+import { NO_MEMBER, type Entry } from '../../raft/types.ts';
 import { SimDisk } from '../../../verification/sim/disk.ts';
-import { applyRelease, ClusterRelease, isBlankLog, releaseNeeded } from './cluster-release.ts';
+import { applyRelease, ClusterRelease, isBlankLog, MIGRATION, releaseNeeded } from './cluster-release.ts';
 import {
   decodeEntry,
   encodeProposals,
@@ -49,7 +49,9 @@ class TestServer {
     checkpoint: () => void this.steps.push('checkpoint'),
   });
   readonly steps: string[] = [];
+  readonly logged: string[] = [];
   readonly machine = {
+    isFrozen: false,
     needsReload: false,
     upgrade: (to: number) => void this.upgrades.push(to),
     load: () => {
@@ -80,7 +82,7 @@ class TestServer {
         dismiss: (server) => this.dismissed.push(server),
       },
       clock: this.clock,
-      logger: silentLogger,
+      logger: { ...silentLogger, info: (_, message) => void this.logged.push(message) },
       options: { finishUpgradeMs: FINISH_MS },
       append: (data) => this.written.push(decodeEntry(data)),
     });
@@ -238,7 +240,6 @@ test('a leader raises an earlier cluster version at once, but only to the oldest
   server.clock.advance(FINISH_MS);
   assert.equal(server.tick(), undefined, 'the newest release waits for the migration');
   release.migrate({ role: 'follower', term: 1 });
-  assert.match(release.migration, /stop all servers and start them with this version/);
   release.migrate({ role: 'leader', term: 2 });
   assert.deepEqual(written, [], 'the entries of earlier terms come first');
   server.connections.clear();
@@ -248,7 +249,7 @@ test('a leader raises an earlier cluster version at once, but only to the oldest
 });
 
 test('a migrated state is loaded only once it is durable, and no request is served before', () => {
-  const { release, machine, store, steps } = new TestServer(RELEASE, EARLIER);
+  const { release, machine, store, steps, logged } = new TestServer(RELEASE, EARLIER);
   release.apply(OLDEST, 5);
   machine.needsReload = true;
   release.migrate({ role: 'follower', term: 1 });
@@ -256,6 +257,28 @@ test('a migrated state is loaded only once it is durable, and no request is serv
   store.durablePosition = store.position;
   release.migrate({ role: 'follower', term: 1 });
   assert.deepEqual([steps, release.isMigrated], [['checkpoint', 'load'], true]);
+  assert.match(logged.at(-1) ?? '', /ready to serve clients/);
+});
+
+test('a migration reports its progress, and gives advice only under an older leader', () => {
+  const server = new TestServer(RELEASE, EARLIER);
+  const { release, machine } = server;
+  const waiting = (leaderId: number, commitIndex: number): string =>
+    release.migration({ leaderId, commitIndex, lastIndex: 9 });
+  server.meet(1, RELEASE);
+  server.meet(2, OLD);
+  assert.match(waiting(NO_MEMBER, 8), /^for the migration .* up to index 5 of 9$/);
+  assert.match(waiting(NO_MEMBER, 5), /^for the migration .* needs a leader/);
+  assert.match(waiting(1, 9), /^for the migration .* up to index 5 of 9$/);
+  assert.match(waiting(2, 9), /finish the upgrade with kvraft 0\.6\.0, or stop all servers/);
+  assert.equal(release.waiting(MEMBERS), MIGRATION);
+  release.need(OLDEST);
+  release.apply(OLDEST, 5);
+  machine.isFrozen = machine.needsReload = true;
+  assert.match(waiting(1, 9), /^for the migration .* writing its checkpoint$/);
+  machine.isFrozen = machine.needsReload = false;
+  assert.equal(waiting(1, 9), '');
+  assert.equal(new TestServer(RELEASE, null).release.isMigrating, false, 'a new server');
 });
 
 test('a log with a command can no longer begin at any release', () => {

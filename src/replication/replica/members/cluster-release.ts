@@ -12,7 +12,7 @@ import {
 } from '../../../common/releases.ts';
 import type { PeerIdentity, Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
-import { serverOf, type Entry, type MemberId } from '../../raft/types.ts';
+import { NO_MEMBER, serverOf, type Entry, type MemberId } from '../../raft/types.ts';
 import { namespaces, type StateStorage, type Store } from '../../../storage/store/store.ts';
 import { encodeRecord, releaseNeededBy, type ReleaseRecord } from '../log/envelope.ts';
 import type { Identity } from './identity.ts';
@@ -20,10 +20,12 @@ import type { StateMachine } from '../../../common/state-machine.ts';
 
 const KEY = `${namespaces.replica}release`;
 
+export const MIGRATION = 'the migration of older data';
+
 export interface ClusterReleaseParts {
   readonly identity: Identity;
   readonly store: StateStorage & Pick<Store, 'position' | 'durablePosition' | 'checkpoint'>;
-  readonly machine: Pick<StateMachine, 'upgrade' | 'needsReload' | 'load'>;
+  readonly machine: Pick<StateMachine, 'upgrade' | 'isFrozen' | 'needsReload' | 'load'>;
   readonly transport: Pick<Transport, 'connected' | 'dismiss'>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -74,13 +76,31 @@ export class ClusterRelease {
     return this.current >= OLDEST_RELEASE && this.#parts.machine.needsReload !== true;
   }
 
-  /** What the migration of an older cluster's data is waiting for, or empty. */
-  get migration(): string {
-    if (this.needs.release >= OLDEST_RELEASE || this.#parts.store.position.index === 0) return '';
-    return (
-      `for cluster version ${OLDEST_RELEASE}: finish the upgrade with kvraft ${versionFor(OLDEST_RELEASE)}, ` +
-      'or stop all servers and start them with this version (docs/upgrading.md#older-data)'
-    );
+  /** True while data of an earlier release keeps this server from serving. A new server is neither migrated nor migrating. */
+  get isMigrating(): boolean {
+    if (this.isMigrated) return false;
+    const { release } = this.needs;
+    return this.#parts.machine.isFrozen === true || (release > RELEASE_1.release && release < OLDEST_RELEASE);
+  }
+
+  /** What a server with data of an earlier release is waiting for, or empty. */
+  migration({
+    leaderId,
+    commitIndex,
+    lastIndex,
+  }: Pick<CoreNode, 'leaderId' | 'commitIndex' | 'lastIndex'>): string {
+    if (!this.isMigrating) return '';
+    const { store, machine } = this.#parts;
+    if (this.needs.release < OLDEST_RELEASE && (this.#peers.get(leaderId) ?? Infinity) < this.#known)
+      return (
+        `for cluster version ${OLDEST_RELEASE}: finish the upgrade with kvraft ${versionFor(OLDEST_RELEASE)}, ` +
+        'or stop all servers and start them with this version (docs/upgrading.md#older-data)'
+      );
+    if (machine.needsReload === true) return `for ${MIGRATION}, which is writing its checkpoint`;
+    const { index } = store.position;
+    return leaderId === NO_MEMBER && index >= commitIndex
+      ? `for ${MIGRATION}, which needs a leader, and so a majority of the servers on this version`
+      : `for ${MIGRATION}, which has replayed the log up to index ${index} of ${lastIndex}`;
   }
 
   /**
@@ -96,7 +116,10 @@ export class ClusterRelease {
       store.checkpoint();
     } else {
       machine.load();
-      logger.info({ release: this.current }, 'migrated the data of an earlier version');
+      logger.info(
+        { release: this.current },
+        'migrated the data of an earlier version: ready to serve clients',
+      );
     }
   }
 
@@ -209,6 +232,7 @@ export class ClusterRelease {
   /** What the upgrade to this build's release is waiting for, as text. Empty once the cluster has upgraded. */
   waiting(members: readonly MemberId[]): string {
     if (this.current >= this.#known) return '';
+    if (this.isMigrating) return MIGRATION;
     const older = this.#others(members).filter(
       (member) => (this.#peers.get(member) ?? Infinity) < this.#known,
     );

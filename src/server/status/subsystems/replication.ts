@@ -35,7 +35,7 @@ import { diskStep, hasStalledDisk, type HealthFields } from './health.ts';
 import { hasLostData, type IntegrityFields } from './integrity.ts';
 import type { TaskFields } from './tasks.ts';
 import { hasExpiredCertificate } from './tls.ts';
-import { blockedUpgrade, type UpgradeFields } from './upgrade.ts';
+import { blockedUpgrade, isMigrating, type UpgradeFields } from './upgrade.ts';
 
 export const SEEKING = 'to join the cluster of its primary';
 
@@ -213,12 +213,20 @@ const WAITING_STEPS: readonly (readonly [RegExp, string])[] = [
   [/^for servers? \d/, 'start the other servers, and check their Hostname and LogPort'],
   [WAITS_FOR_DATA, 'wait until it has caught up, and stop no other server until then'],
   [new RegExp(`^${SEEKING}`), "wait until it has received the cluster's data; if this lasts, read its log"],
-  [
-    /^for cluster version/,
-    'start the servers that are down with this version: a majority migrates the data by itself',
-  ],
+  [/^for cluster version/, 'follow the steps in docs/upgrading.md#older-data'],
   [/^to be stopped/, 'stop its process, and update the configuration'],
 ];
+
+function migrationFinding({ waiting }: Status, { leader, servers }: Facts<Status>) {
+  return {
+    severity: leader === undefined || isMigrating(leader) ? 'critical' : 'warning',
+    summary: `is waiting: ${waiting}`,
+    nextStep:
+      leader === undefined && servers.some(({ up }) => !up)
+        ? 'start the servers that are down with this version: a majority migrates the data by itself'
+        : 'wait, and restart no server: it serves clients as soon as the migration has finished',
+  } as const;
+}
 
 /** Whether a server should follow the leader, and no other rule explains why it does not. */
 function shouldFollow(server: Status, { leader, engine, servers }: Facts<Status>): boolean {
@@ -354,7 +362,8 @@ export const problems = {
   'server-waiting': {
     severity: 'warning',
     rank: 280,
-    meaning: "A server cannot serve yet, for example until it has the cluster's state.",
+    meaning:
+      "A server cannot serve yet, for example until it has the cluster's state. Critical while the leader migrates.",
     find: perServer((server, facts) => {
       const { waiting } = server;
       if (waiting === '' || isRestoring(server) || hasLostData(server, facts)) return null;
@@ -366,6 +375,7 @@ export const problems = {
       if (waiting === SEEKING && server.failures.some(({ task }) => JOINING_TASKS.has(task))) return null;
       // Under the primary-backup engine, the servers repeat what the monitors are waiting for.
       if (facts.monitors.some((row) => row.up && row.waiting === waiting)) return null;
+      if (isMigrating(server)) return migrationFinding(server, facts);
       return {
         summary: `is waiting: ${waiting}`,
         nextStep:

@@ -2,6 +2,7 @@
 import { isBeforeRelease, precedesMigration } from '../../../common/outdated-servers.ts';
 import { programVersion } from '../../../common/program-version.ts';
 import { OLDEST_RELEASE, RELEASE, versionFor } from '../../../common/releases.ts';
+import { MIGRATION } from '../../../replication/replica/members/cluster-release.ts';
 import {
   groupBy,
   idsOf,
@@ -25,15 +26,19 @@ export interface UpgradeFields {
    * once it has.
    */
   readonly upgrade: string;
-  /** Whether records of an earlier release are still being migrated to the current format. */
+  /** Whether data of an earlier release is being migrated: before the server serves, or afterwards in the background. */
   readonly migrating: boolean;
 }
+
+/** Whether a server serves no client until it has migrated its data, which it does by itself. */
+export const isMigrating = ({ waiting }: Pick<ReplicationFields, 'waiting'>): boolean =>
+  waiting.startsWith(`for ${MIGRATION}`);
 
 export const fields: Fields<UpgradeFields> = {
   program: { read: () => programVersion, othersSee: all },
   release: { read: (_, current) => current.release, othersSee: all },
   upgrade: { read: (_, current) => current.upgrade, othersSee: all },
-  migrating: { read: ({ machine }) => machine.isMigrating, othersSee: all },
+  migrating: { read: ({ machine }, current) => machine.isMigrating || isMigrating(current), othersSee: all },
 };
 
 export const metrics: Metrics = (to, { replica }) => {
@@ -124,7 +129,7 @@ export const problems = {
     rank: 520,
     meaning: 'The members run different versions, or an [upgrade](upgrading.md) has yet to finish.',
     find: perCluster((_, facts) => {
-      if (blockedUpgrade(facts) !== null) return null;
+      if (blockedUpgrade(facts) !== null || facts.running.some(isMigrating)) return null;
       const { leader } = facts;
       const { upgrade = '', migrating = false } = leader ?? {};
       const versions = mixedVersions(facts);

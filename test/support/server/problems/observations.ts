@@ -164,6 +164,10 @@ export const empty = {
 /** A server of 0.6.0 whose own upgrade is unfinished, and one of this version that waits for it. */
 export const unfinished = { program: '0.6.0', release: 5, upgrade: 'kvraft upgrade --finish' };
 export const early = { release: 5, waiting: 'for cluster version 6: finish the upgrade' };
+export const migrating = {
+  ...{ release: 5, migrating: true, upgrade: 'the migration of older data' },
+  waiting: 'for the migration of older data, which has replayed the log up to index 5 of 9',
+};
 export const restoring = { waiting: halfRestored().message };
 export const place = { host: 'new', logPort: 1, clients: [] };
 
