@@ -90,7 +90,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
   readonly #router: ProposalRouter<Result>;
   readonly #deadlines: Deadlines;
   readonly clockKeeper: ClockKeeper;
-  /** The read index requests that arrived while `clockKeeper` was holding. */
+  /** The read index requests that arrived during `#holdsReads`. */
   readonly #heldReads: (readonly [context: number, from: MemberId])[] = [];
   readonly #reads: Reads;
   readonly #batches: BatchScheduler;
@@ -199,7 +199,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
     this.#router.refusal = refusal;
     this.#router.notifyCommit();
     this.clockKeeper.poll();
-    if (this.#heldReads.length > 0 && !this.clockKeeper.isHolding)
+    if (this.#heldReads.length > 0 && !this.#holdsReads)
       for (const [context, from] of this.#heldReads.splice(0)) this.readIndex(context, from);
     if (!this.#hooks.isMigrated()) return;
     const due = this.#batches.due();
@@ -320,7 +320,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
   /** Asks the core for the index that the reads of `from` must include. Returns false if there is no leader to ask. */
   readIndex(context: number, from: MemberId): boolean {
     const { node, clock } = this.#parts;
-    if (this.clockKeeper.isHolding) {
+    if (this.#holdsReads) {
       if (this.#heldReads.length < HELD_READS_MAX) this.#heldReads.push([context, from]);
       return true;
     }
@@ -352,6 +352,11 @@ export class Requests<Result> implements ProposalObserver<Result> {
   /** A state before this index lacks the last downtime, or the cluster's first version. */
   get #firstReadableIndex(): number {
     return Math.max(this.clockKeeper.downtimeIndex, this.#hooks.foundingIndex());
+  }
+
+  /** A leader that is migrating cannot keep up with writes, so a follower that has finished first must not look ready. */
+  get #holdsReads(): boolean {
+    return this.clockKeeper.isHolding || !this.#hooks.isMigrated();
   }
 
   get #hasLeases(): boolean {
