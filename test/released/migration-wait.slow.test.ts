@@ -17,12 +17,13 @@ test('a server that waits for its migration says so, and makes no client doubt i
   const { config } = JSON.parse(readFileSync(`${archive}.json`, 'utf8')) as SavedFolders;
   unpack(`${archive}.tar.br`, directory.path);
   await using cluster = await ServedFolders.start(directory.path, config, [0]);
-  await until('the server waits', async () => /for cluster version 6/.test(cluster.status(0).waiting));
+  await until('the server waits', async () => /migration .* needs a leader/.test(cluster.status(0).waiting));
   assert.ok(cluster.status(0).keys > 0, 'it does not look empty');
+  assert.equal(cluster.status(0).migrating, true);
 
   const ports = cluster.ports(0);
   const socket = connect(ports.redis, '127.0.0.1');
-  for (const command of ['PING', 'HELLO 3', 'INFO']) {
+  for (const command of ['PING', 'HELLO 3', 'INFO', 'AUTH secret', 'GET a', 'SET a b']) {
     socket.write(`${command}\r\n`);
     const [reply] = (await once(socket, 'data')) as [Buffer];
     assert.match(reply.toString(), /^-LOADING this server is migrating/, command);

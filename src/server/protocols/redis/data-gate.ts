@@ -5,7 +5,7 @@ import { option } from '../../../state/redis/arguments.ts';
 import type { Command } from '../../../state/redis/command.ts';
 import { portRowsByName } from '../../../state/redis/port-commands.ts';
 import type { RedisCluster } from './cluster-view.ts';
-import { NO_LOGIN, type PortCommand, type RedisClient } from './redis-client.ts';
+import { loginError, NO_LOGIN, type PortCommand, type RedisClient } from './redis-client.ts';
 import { LOADING_CLUSTER, LOADING_FILES } from './replication.ts';
 import { error } from './wire/resp-replies.ts';
 
@@ -45,7 +45,9 @@ export function loadingRefusal(client: RedisClient, command: Command | PortComma
  */
 export function refuseEarlyClient(client: RedisClient): RedisError {
   client.isQuitting = !client.awaitsCluster;
-  return error(LOADING_CLUSTER);
+  return client.setup.service.gate.areUsersUnknown
+    ? loginError(client.principal.refusal)
+    : error(LOADING_CLUSTER);
 }
 
 /** The error for all commands that use data, or null. */

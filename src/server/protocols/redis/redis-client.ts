@@ -192,9 +192,10 @@ export class RedisClient {
     return !this.principal.isAuthenticated;
   }
 
-  /** A member opens the ports of its `redis.conf` for the other servers before it has the cluster's users. */
+  /** A member opens the ports of its `redis.conf` for the other servers before it has the cluster's users. So does a server that migrates. */
   get awaitsCluster(): boolean {
     const { cluster, service } = this.setup;
+    if (service.gate.areUsersUnknown) return true;
     return (
       cluster.replication !== undefined && service.gate.isClosed && cluster.snapshots?.isLoading !== true
     );
