@@ -196,6 +196,11 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       'server-down',
     ],
     [cluster(migrating), /^critical \[0\] .* index 5 of 9 => wait, and restart no server/],
+    [
+      cluster({ ...migrating, ...leaderless }, { ...migrating, ...leaderless }, 'silent'),
+      /=> wait/,
+      ...(['no-leader', 'server-waiting', 'server-down'] as const),
+    ],
     [cluster({}, migrating), /^warning \[1\] .* => wait/],
     [
       cluster(

@@ -217,12 +217,12 @@ const WAITING_STEPS: readonly (readonly [RegExp, string])[] = [
   [/^to be stopped/, 'stop its process, and update the configuration'],
 ];
 
-function migrationFinding({ waiting }: Status, { leader, servers }: Facts<Status>) {
+function migrationFinding({ waiting }: Status, { leader, servers, running }: Facts<Status>) {
   return {
     severity: leader === undefined || isMigrating(leader) ? 'critical' : 'warning',
     summary: `is waiting: ${waiting}`,
     nextStep:
-      leader === undefined && servers.some(({ up }) => !up)
+      leader === undefined && running.length < majorityOf(servers.length)
         ? 'start the servers that are down with this version: a majority migrates the data by itself'
         : 'wait, and restart no server: it serves clients as soon as the migration has finished',
   } as const;
