@@ -28,11 +28,11 @@ test('every placeholder has a value', () => {
 });
 
 test('the summary ranks the cycles, and finds one that suffers from larger collections', () => {
-  const timed = (cycle: string, elements: number, own: number) => ({
+  const timed = (cycle: string, size: number, own: number) => ({
     cycle,
-    elements,
+    size,
     own: [own],
-    valkey: [100],
+    original: [100],
     baseline: [],
   });
   const lines = summaryOf([
@@ -40,9 +40,10 @@ test('the summary ranks the cycles, and finds one that suffers from larger colle
     timed('LLEN list', 1_000, 40),
     timed('LINDEX list 5', 10, 60),
     timed('LINDEX list 5', 1_000, 10),
-    { ...timed('DIGEST key', 10, 1), valkey: [] },
+    { ...timed('DIGEST key', 10, 1), original: [] },
   ]).split('\n');
-  assert.match(lines[1] ?? '', /median of 4 ratios to Valkey is 0\.45, and 1 are below 0\.3/);
+  assert.match(lines[1] ?? '', /median of 4 ratios to the original is 0\.45, and 1 are below 0\.3/);
   assert.match(lines[2] ?? '', /^0\.10 .*LINDEX list 5 {2}\[1,000\]$/);
-  assert.deepEqual(lines.slice(-2), ["Costs that grow faster with the collection than Valkey's:", lines[2]]);
+  assert.match(lines.at(-4) ?? '', /^no original .*DIGEST key/);
+  assert.deepEqual(lines.slice(-2), ['Ratios or rates that a larger size divides by more than 4:', lines[2]]);
 });

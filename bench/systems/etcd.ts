@@ -14,7 +14,7 @@ interface EtcdStatus {
   readonly header: { readonly member_id: string };
 }
 
-/** Three etcd servers with default settings. */
+/** etcd with default settings, on three servers unless the setup has another number. */
 export class Etcd extends System {
   readonly name = 'etcd';
   readonly servers: readonly ServerProcess[];
@@ -24,8 +24,8 @@ export class Etcd extends System {
     super(setup);
     const { folder } = setup;
     mkdirSync(folder, { recursive: true });
-    this.ports = ports.slice(0, SERVERS);
-    const peers = ports.slice(SERVERS).map((port) => `http://127.0.0.1:${port}`);
+    this.ports = ports.slice(0, ports.length / 2);
+    const peers = ports.slice(ports.length / 2).map((port) => `http://127.0.0.1:${port}`);
     const cluster = peers.map((peer, id) => `e${id}=${peer}`).join(',');
     this.servers = peers.map((peer, id) => {
       const client = `http://127.0.0.1:${this.ports[id]}`;
@@ -41,7 +41,7 @@ export class Etcd extends System {
   }
 
   static async create(setup: SystemSetup): Promise<Etcd> {
-    return new Etcd(setup, await freePorts(SERVERS * 2));
+    return new Etcd(setup, await freePorts(2 * (setup.servers ?? SERVERS)));
   }
 
   async findLeader(): Promise<number | null> {

@@ -39,7 +39,7 @@ function protocolsOf(name: SystemName): ProtocolName[] {
   return isProtocolName(name) ? [name] : [];
 }
 
-type PortSetting = 'ClientPort' | 'LogPort' | (typeof protocolPorts)[ProtocolName];
+export type PortSetting = `${'Client' | 'Log' | 'Etcd' | 'Redis' | 'Memcached' | 'Http'}Port`;
 
 const ask = (port: number, message: unknown): Promise<unknown> =>
   askAdmin({ host: '127.0.0.1', port, timeoutMs: STATUS_TIMEOUT_MS }, message);
@@ -52,6 +52,8 @@ interface Build {
   readonly name?: SystemName;
   /** Further protocols that the servers offer. */
   readonly protocols?: readonly ProtocolName[];
+  /** Further ports, for which no system has a name. */
+  readonly morePorts?: readonly PortSetting[];
 }
 
 /** Three servers of a checkout with the default configuration, unless the name selects a variant. */
@@ -114,13 +116,14 @@ export class Kvraft extends System {
 
   static async create(
     setup: SystemSetup,
-    { name = 'kvraft', protocols = protocolsOf(name) }: Build = {},
+    { name = 'kvraft', protocols = protocolsOf(name), morePorts = [] }: Build = {},
   ): Promise<Kvraft> {
     const count = name in singleServerThreads ? 1 : (setup.servers ?? SERVERS);
     const settings = [
       'ClientPort',
       'LogPort',
       ...protocols.map((protocol) => protocolPorts[protocol]),
+      ...morePorts,
     ] as const;
     const free = await freePorts(count * (settings.length + 1) + (name === 'kvraft-backup' ? MONITORS : 0));
     const ports = new Map(settings.map((setting) => [setting, free.splice(0, count)]));

@@ -38,7 +38,7 @@ export interface SystemSetup {
   readonly conditions?: Conditions | undefined;
   /** Single Redis servers only: sets `appendonly no`, without which Valkey ignores a dump. */
   readonly loadsDump?: boolean | undefined;
-  /** kvraft only: the number of servers, if not three. */
+  /** kvraft and etcd only: the number of servers, if not three. */
   readonly servers?: number | undefined;
   /** kvraft only: the setting `historyBytesMax`, if not the default. */
   readonly historyBytes?: number | undefined;
