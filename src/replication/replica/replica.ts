@@ -545,8 +545,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     return this.#parts.space.refusal;
   }
 
-  /** Its state hash first encodes all changed pages, so frequent requests of clients must not need it. */
-  status(): ReplicaStatus {
+  /** Its state hash first encodes all changed pages, so frequent requests of clients must leave it empty. */
+  status(hasHash = true): ReplicaStatus {
     const { identity, machine, store } = this.#parts;
     const { compaction, release } = this.#components;
     const node = this.#node;
@@ -563,7 +563,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       lastApplied: store.position.index,
       lastIndex: node.lastIndex,
       logTimeMs: this.logTime.nowMs(),
-      stateHash: machine.stateHash(),
+      stateHash: hasHash ? machine.stateHash() : '',
       logBytes: compaction.logBytes,
       dirtyBytes: store.dirtyBytes,
       refusal: this.diskRefusal,

@@ -115,6 +115,13 @@ export class Admin {
     throw new KvraftError('UNSUPPORTED_VERSION', message);
   }
 
+  /** Admits the caller as for the request `status`, but returns the result of `read`, which can be much cheaper than a whole status. */
+  partOfStatus<Part>(read: () => Part, caller: AdminCaller): Promise<Part> {
+    const { needs, shape } = adminRequests.status;
+    const row = { needs, shape, handle: read } as ClientRow<AdminHost, unknown, Part>;
+    return answerClient(row, this.#host, {}, caller);
+  }
+
   /** Handles a client's administrative request. Rejects only with a `KvraftError`. */
   request<Name extends ClientRequestName>(
     name: Name,

@@ -7,11 +7,18 @@ import {
 import { EtcdError } from '../protocols/etcd/etcd-error.ts';
 import { endpointsOf } from '../config/configured-address.ts';
 import { bytesInUse } from '../space/disk-usage.ts';
+import { statusOf, visibleStatus } from '../status/status.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { programVersion } from '../../common/program-version.ts';
 
 /** The number of hexadecimal digits of the cluster id that fit into a safe integer. */
 const ID_DIGITS = 13;
+
+/** Clients poll the members and the status, so these calls read no field that they do not show. */
+const STATUS_FIELDS = [
+  ...(['id', 'leaderId', 'term', 'commitIndex', 'lastApplied', 'voters', 'learners'] as const),
+  ...(['places', 'arePlacesReplicated', 'refusal', 'refusesNewData', 'diskFreeBytes', 'alarms'] as const),
+];
 
 /** Creates the backend that serves the etcd API. */
 export function etcdBackend(context: ListenerContext): EtcdBackend {
@@ -34,7 +41,8 @@ export function etcdBackend(context: ListenerContext): EtcdBackend {
 /** Connects the etcd API's cluster methods to the administrative requests. */
 const etcdCluster = ({ admin, config, measured, replicator }: ListenerContext): EtcdCluster => ({
   async status(caller) {
-    const { places: known, ...status } = await admin.request('status', {}, caller);
+    const read = () => visibleStatus(statusOf(measured(), STATUS_FIELDS), caller.principal);
+    const { places: known, ...status } = await admin.partOfStatus(read, caller);
     // Until a server is added or moved, the addresses are those of the configuration, which outlasts a removal.
     const members = [...status.voters, ...status.learners];
     const isExact = status.arePlacesReplicated || config.engine !== 'raft';

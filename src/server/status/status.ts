@@ -108,7 +108,7 @@ export function statusOf<Name extends keyof ServerStatus>(
   parts: ServerParts,
   names?: readonly Name[],
 ): Pick<ServerStatus, Name> {
-  const current = parts.replica.status();
+  const current = parts.replica.status(names?.some((name) => name === 'stateHash'));
   const status: Record<string, unknown> = {};
   for (const name of names ?? FIELDS.keys()) {
     const value = FIELDS.get(name)?.read(parts, current);
@@ -120,17 +120,17 @@ export function statusOf<Name extends keyof ServerStatus>(
 export type Viewer = Pick<Principal, 'enforcedPermissions'>;
 
 /** A user who is not an administrator gets only what the rows allow, and so no field that only a later version knows. */
-export function visibleStatus(
-  status: ServerStatus,
+export function visibleStatus<Status extends Partial<ServerStatus>>(
+  status: Status,
   { enforcedPermissions: permissions }: Viewer,
-): ServerStatus {
+): Status {
   if (permissions === null || permissions.mayAll('manage')) return status;
   const visible: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(status)) {
     const seen = FIELDS.get(name)?.othersSee?.(value, permissions);
     if (seen !== undefined) visible[name] = seen;
   }
-  return visible as unknown as ServerStatus;
+  return visible as Status;
 }
 
 export function visibleMonitor(
