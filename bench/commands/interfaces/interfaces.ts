@@ -7,7 +7,7 @@ import type { Timed } from '../report.ts';
 import { etcd } from './etcd.ts';
 import { http } from './http.ts';
 import { memcached, memcachedBinary, redisWaiters, text } from './lines.ts';
-import { Clients, operationsIn, type Crowd, type Suite } from './suite.ts';
+import { Clients, operationsIn, type Crowd, type Cycle, type Suite } from './suite.ts';
 import { typed } from './typed.ts';
 
 export const suites: Readonly<Record<string, Suite>> = {
@@ -50,6 +50,25 @@ const WARM_UP: Crowd = { clients: 32, valueBytes: 32 };
 
 type Role = 'own' | 'original' | 'baseline';
 
+/** The operations per second of each server in each turn, after one to warm up. An original that lacks a method has no turns. */
+async function timeCycle(
+  sides: readonly [Role, Clients][],
+  cycle: Cycle<AsyncDisposable>,
+  length: number,
+  { turnMs, turns }: Pick<Sweep, 'turnMs' | 'turns'>,
+): Promise<Record<Role, number[]>> {
+  const rates: Record<Role, number[]> = { own: [], original: [], baseline: [] };
+  for (let done = 0; done <= turns; done++)
+    for (const [role, clients] of sides) {
+      const rate = await clients.turn(cycle, turnMs).catch((error: Error) => {
+        if (role === 'original' && error.message.includes('unknown method')) return;
+        throw new Error(`the ${role} server: ${error.message}`, { cause: error });
+      });
+      if (done > 0 && rate !== undefined) rates[role].push(length * rate);
+    }
+  return rates;
+}
+
 /** Yields the operations per second of each cycle and crowd, or its error. */
 export async function* sweepInterface(name: string, sweep: Sweep): AsyncGenerator<Timed | Error, void> {
   const of = suites[name];
@@ -70,16 +89,11 @@ export async function* sweepInterface(name: string, sweep: Sweep): AsyncGenerato
       sides.push([role, connected.use(await Clients.open(of, port, crowd))]);
     for (const [operations, run] of Object.entries(of.cycles).filter(([each]) => sweep.only.test(each))) {
       const cycle = `${name}: ${operations}, ${crowd.valueBytes} B`;
-      const rates: Record<Role, number[]> = { own: [], original: [], baseline: [] };
       try {
-        for (let done = 0; done <= (crowd === WARM_UP ? 0 : turns); done++)
-          for (const [role, clients] of sides) {
-            const rate = await clients.turn(run, turnMs).catch((error: Error) => {
-              if (role === 'original' && error.message.includes('unknown method')) return;
-              throw new Error(`the ${role} server: ${error.message}`, { cause: error });
-            });
-            if (done > 0 && rate !== undefined) rates[role].push(operationsIn(operations).length * rate);
-          }
+        const rates = await timeCycle(sides, run, operationsIn(operations).length, {
+          turnMs,
+          turns: crowd === WARM_UP ? 0 : turns,
+        });
         if (crowd !== WARM_UP) yield { cycle, size: crowd.clients, ...rates };
       } catch (error) {
         yield new Error(`${cycle}, with ${crowd.clients} clients: ${(error as Error).message}`);
