@@ -67,7 +67,7 @@ export interface RedisRequest {
   readonly at?: number | undefined;
   /** Lets the client's server recognize the request when it executes it (`KeyObserver`). It does not affect the result. */
   readonly tag?: string | undefined;
-  /** True if it must not run when the operation before it in the batch has found nothing, because its client then waits. */
+  /** True if it is pipelined behind a blocking pop. It is skipped if the operation before it in the batch has the status `not-found`. */
   readonly isChained?: boolean | undefined;
   /** Filled in by the service. */
   readonly origin?: RequestOrigin | undefined;

@@ -169,7 +169,7 @@ export const differences: Readonly<Record<string, Difference>> = {
     masks: (name) => name === 'xinfo|stream' && omittingFields(/^(idmp-|[ip]ids-|nacked-count)/),
   },
   'Blocked clients': {
-    text: 'A blocked client is served shortly after the write that wakes it, and not before the next command. Within one server, blocked clients are served in order of arrival, before a later blocking command on their keys. A client of another server, or a command such as LPOP that is pipelined with the write, can take the element first. If a pop has to wait although its key existed on arrival, the commands pipelined behind it wait too, but MONITOR, CLIENT LIST and INFO can already show them.',
+    text: 'A blocked client is served shortly after the write that wakes it, and not before the next command. Within one server, blocked clients are served in order of arrival, before a later blocking command on their keys. A client of another server, or a command such as LPOP that is pipelined with the write, can take the element first.',
   },
   'Server commands in scripts': {
     text: 'A script can call only the data commands, PUBLISH, PUBSUB, PING, ECHO, SELECT, TIME, WAIT, WAITAOF and INFO. There, WAIT and WAITAOF report no replicas, and INFO has only a few fields that all servers share, such as `role` and `maxmemory`, and no `run_id` or statistics. Its `redis_version` is always 7.2.0, whatever `redisVersion` says.',

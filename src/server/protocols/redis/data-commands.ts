@@ -90,7 +90,6 @@ export class DataCommands implements Submitter {
       writes ||= this.#needsLog(step);
       isHeld ||= subscriptions.wouldOvertake(step.request);
       if (step.mayBlock) blockers.push(step);
-      if (step.endsGroup) break;
       isChained ||= step.expectsElement;
     }
     if (ops.length === 0) return this.#driver.end();
@@ -233,14 +232,14 @@ export class DataCommands implements Submitter {
       if (answer === '') pipeline.answer(answer);
       else if (answer instanceof KvraftError) this.#fail(answer);
       else this.#finishRead(step, answer);
-      // The port commands of a block can change the user, and no later step has been submitted with a blocking one.
-      if (step.finish !== null || step.mayBlock) return false;
+      // The port commands of a block can change the user.
+      if (step.finish !== null) return false;
       if (pipeline.length === 0 || pipeline.isBusy || !pipeline.hasCapacity(Infinity)) return false;
       if (pipeline.answeredMs >= endMs) return true;
     }
   }
 
-  /** This is not part of `#answerReads`, whose other closures would then keep the reply in memory while the connection waits for its turn. */
+  /** Answers a read once the log has stored the scripts and cursors that its reply refers to. */
   #finishRead(step: DataRequest, { encoded, blocked, scripts }: ReturnType<ReadView['redis']>): void {
     if (scripts === null) return this.#finish(step, encoded, blocked);
     this.#pipeline.isBusy = true;
@@ -284,20 +283,21 @@ export class DataCommands implements Submitter {
     this.#blocked ??= new BlockedCommand(this.#client, this, step, blocked, pipeline.startMs);
     // An early attempt must follow the write that it expects into the log.
     step.isPoll = false;
-    // A retry goes alone, and further wrong guesses would each send the rest of the group through the log.
-    for (const later of this.#waitingSteps()) later.expectsElement = false;
+    pipeline.postponeRest();
+    this.#client.lastCommand = step.blocker?.name ?? '';
     if (blocked.retry !== undefined) step.request = { ...step.request, commands: [blocked.retry] };
     const refusal = this.#blocked.wait(this.#submittedAt, blocked.retryMs);
     if (refusal === null) pipeline.isBusy = true;
     else this.#fail(refusal);
   }
 
-  /** The steps of the group that wait if they find nothing. */
-  *#waitingSteps(): Generator<DataRequest, void> {
+  /** The first step of the group that waits if it finds nothing. */
+  #firstWaiting(): DataRequest | null {
     for (let at = 0; at < this.#pipeline.length; at++) {
       const step = this.#pipeline.requestAt(at);
-      if (step?.wouldWait === true) yield step;
+      if (step?.wouldWait === true) return step;
     }
+    return null;
   }
 
   resubmit(): void {
@@ -308,8 +308,8 @@ export class DataCommands implements Submitter {
   /** Ends a blocking command as if its timeout had passed, or with an error. Returns false if there is none. */
   unblock(withError: boolean): boolean {
     const pipeline = this.#pipeline;
-    const [step] = pipeline.hasEnded ? [] : this.#waitingSteps();
-    if (step === undefined || step.unblockedBy !== null) return false;
+    const step = pipeline.hasEnded ? null : this.#firstWaiting();
+    if (step === null || step.unblockedBy !== null) return false;
     // An attempt in flight may take an element, which the client must then get.
     if (!this.isWaiting) step.unblockedBy = withError ? 'error' : 'timeout';
     else {

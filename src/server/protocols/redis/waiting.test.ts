@@ -1,10 +1,12 @@
 /** Blocking commands and subscriptions. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { limits } from '../../../common/limits.ts';
 import { RedisExecutor } from '../../../state/redis/executor.ts';
 import { Stream } from '../../../state/redis/stream.ts';
+import { Policy } from '../../service/access/policy.ts';
 import { DataCommands } from './data-commands.ts';
+import { RedisClient } from './redis-client.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import {
   CLOSED,
@@ -12,6 +14,7 @@ import {
   type RawRedis,
   type RedisStage,
 } from '#test/support/server/protocols/redis/redis.js';
+import { useCheapPasswords } from '#test/support/common/cheap-passwords.js';
 import { largeCase } from '#test/support/full.js';
 
 /** Blocks one new client of server 0 for each command, in order. */
@@ -316,6 +319,91 @@ test('the commands behind a pop wait with it, even if they were in its log entry
   await assertWaits('*-1', 4);
   await other.expect(['RPUSH q c', ':1']);
   assert.deepEqual([await worker.next(), await worker.next()], ['*2 $1 q $1 c', ':5']);
+});
+
+/** Pipelines the commands behind a pop that has to wait, although its key exists on arrival. */
+async function waitWith(worker: RawRedis, other: RawRedis, ...commands: string[]): Promise<void> {
+  await other.expect(['RPUSH q a', ':1']);
+  worker.send('BLPOP q 0', 'BLPOP q 0', ...commands);
+  assert.equal(await worker.next(), '*2 $1 q $1 a');
+  await other.until('INFO clients', /blocked_clients:1 /);
+}
+
+/** Enables authentication. The roles of the worker's user allow all commands but those that were last passed to `deny`. */
+async function withWorker(t: TestContext) {
+  useCheapPasswords(t);
+  const { cluster, open } = await redisStage(t);
+  const db = await cluster.client();
+  await db.access.setRole('careful', {});
+  await db.access.setUser('ada', { password: 'secret', roles: ['admin'] });
+  await db.access.setUser('app', { password: 'secret', roles: ['admin', 'careful'] });
+  const { access } = await cluster.client({ user: 'ada', password: 'secret' });
+  await access.enable();
+  const [worker, other] = [await open(), await open()];
+  await worker.expect(['AUTH app secret', '+OK']);
+  await other.expect(['AUTH ada secret', '+OK']);
+  return { worker, other, open, deny: (...deny: string[]) => access.setRole('careful', { deny }) };
+}
+
+test('the commands behind a waiting pop need the permissions that apply after the wait', async (t) => {
+  const { worker, other, deny } = await withWorker(t);
+  await waitWith(worker, other, 'INCR n', 'CONFIG SET timeout 100');
+  await deny('incr', 'config');
+  await other.expect(['RPUSH q b', ':1']);
+  assert.equal(await worker.next(), '*2 $1 q $1 b');
+  assert.match(await worker.next(), /^-NOPERM .*'incr'/);
+  assert.match(await worker.next(), /^-NOPERM .*'config\|set'/);
+});
+
+test('the denial of a waiting pop does not fail the commands behind it', async (t) => {
+  const { worker, other, deny } = await withWorker(t);
+  await waitWith(worker, other, 'SET k v');
+  await deny('blpop');
+  await other.expect(['RPUSH q b', ':1']);
+  assert.match(await worker.next(), /^-NOPERM .*'blpop'/);
+  assert.equal(await worker.next(), '+OK');
+});
+
+test('a command behind a waiting pop cannot write if the server has become a read-only replica', async (t) => {
+  const { open } = await redisStage(t);
+  const [worker, other] = [await open(), await open()];
+  await waitWith(worker, other, "EVAL return(redis.call('incr','n')) 0");
+  t.mock.getter(RedisClient.prototype, 'isReadOnly', () => true);
+  await other.expect(['RPUSH q b', ':1']);
+  assert.equal(await worker.next(), '*2 $1 q $1 b');
+  assert.match(await worker.next(), /^-READONLY /);
+});
+
+test('a command behind a waiting pop uses its rate quota once', async (t) => {
+  const { cluster, open } = await redisStage(t);
+  const [worker, other] = [await open(), await open()];
+  await (await cluster.client()).quotas.set('redis/0/n', { requests: 1 });
+  const counted = t.mock.method(Policy.prototype, 'decide').mock;
+  await waitWith(worker, other, 'INCR n');
+  const writes = counted.calls.flatMap(({ arguments: [, request] }) =>
+    request.type === 'write' ? request.ops : [],
+  );
+  assert.ok(!writes.some((op) => op.op === 'redis' && op.request?.commands[0]?.[0] === 'INCR'));
+  await other.expect(['RPUSH q b', ':1']);
+  assert.deepEqual([await worker.next(), await worker.next()], ['*2 $1 q $1 b', ':1']);
+});
+
+test('the commands behind a waiting pop do not show until they run, and then count once', async (t) => {
+  const { open } = await redisStage(t);
+  const [worker, other, monitor] = [await open(), await open(), await open()];
+  await waitWith(worker, other, 'INCR n', 'SELECT 1', 'MULTI', 'INCR n', 'EXEC');
+  await other.expect(['CLIENT LIST', /flags=b db=0 .* cmd=blpop /], ['RPUSH q b', ':1']);
+  for (const reply of ['*2 $1 q $1 b', ':1', '+OK', '+OK', '+QUEUED', '*1 :1'])
+    assert.equal(await worker.next(), reply);
+  await other.expect(['INFO commandstats', /cmdstat_incr:calls=2,/]);
+
+  await worker.expect(['SELECT 0', '+OK']);
+  await monitor.expect(['MONITOR', '+OK']);
+  await waitWith(worker, other, 'INCR n', 'ECHO end');
+  await other.expect(['RPUSH q b', ':1']);
+  let lines = '';
+  while (!lines.includes('"end"')) lines += await monitor.next();
+  assert.deepEqual(lines.match(/"(RPUSH|INCR)"/gi), ['"RPUSH"', '"RPUSH"', '"INCR"']);
 });
 
 test('messages and counts cover all servers', async (t) => {

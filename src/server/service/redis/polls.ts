@@ -8,7 +8,7 @@ import type { Waiters } from './waiters.ts';
 /** A poll with more arguments goes through the log, so that looking up its keys twice delays no other client. */
 const ARGUMENTS_MAX = 256;
 
-type Machine = Pick<KvStateMachine, 'redis' | 'prefetch' | 'release' | 'settings'>;
+type Machine = Pick<KvStateMachine, 'redis' | 'prefetch' | 'quotas' | 'release' | 'settings'>;
 
 /** The first attempt of a blocking command, while it waits for its read barrier. */
 interface BlockingPoll {
@@ -49,11 +49,10 @@ export class Polls {
 
   /** Guesses that a blocking poll will not wait, so that the commands behind it can be chained to it (`RedisRequest.isChained`). */
   expectsElement(request: RedisRequest): boolean {
-    const { redis, release } = this.#machine;
-    return (
-      supports(release, 'chainedRequests') &&
-      this.#cheapKeysOf(request)?.some((key) => redis.has(key)) === true
-    );
+    const { redis, quotas, release } = this.#machine;
+    // After a wrong guess, the chained commands would use their rate quotas twice.
+    if (!supports(release, 'chainedRequests') || quotas.limitsRates) return false;
+    return this.#cheapKeysOf(request)?.some((key) => redis.has(key)) === true;
   }
 
   /** Counts a blocking command that is submitted to the log (1), or has its result (-1). */
