@@ -39,6 +39,8 @@ export class DataCommands implements Submitter {
   readonly #reads: RedisReads;
   /** The version of the store when the current group was submitted. */
   #submittedAt = 0;
+  /** The number of its commands that were submitted. The others wait for these to complete. */
+  #submittedCount = 0;
   /** True if blocked clients follow the current group in its batch. They get their results first. */
   #isFollowed = false;
   #blocked: BlockedCommand | null = null;
@@ -94,6 +96,7 @@ export class DataCommands implements Submitter {
     }
     if (ops.length === 0) return this.#driver.end();
     this.#submittedAt = setup.service.store.version;
+    this.#submittedCount = ops.length;
     const isImmediate = mayAnswer && !writes && blockers.length === 0;
     const view = isImmediate ? setup.service.readAtOnce(this.#client.principal) : null;
     if (view !== null) return this.#read(view);
@@ -150,7 +153,7 @@ export class DataCommands implements Submitter {
 
   readonly #onWritten = (outcome: WriteOutcome): void => {
     this.#pipeline.isBusy = false;
-    for (let at = 0; ; at++) {
+    for (let at = 0, count = this.#submittedCount; at < count; at++) {
       const step = this.#pipeline.skipToRequest();
       if (step === null) break;
       const result = outcome.ok ? (outcome.refusals?.get(at) ?? outcome.results[at]) : outcome.error;

@@ -364,6 +364,15 @@ test('the denial of a waiting pop does not fail the commands behind it', async (
   assert.equal(await worker.next(), '+OK');
 });
 
+test('the denial of a push does not fail the pop that waits for its result', async (t) => {
+  const { worker, other, open, deny } = await withWorker(t);
+  await deny('rpush');
+  const waiter = await open();
+  waiter.send('AUTH ada secret', 'BLPOP q 0');
+  await other.until('INFO clients', /blocked_clients:1 /);
+  await worker.expect(['RPUSH q a', /^-NOPERM /], ['BLPOP q 0.001', '*-1']);
+});
+
 test('a command behind a waiting pop cannot write if the server has become a read-only replica', async (t) => {
   const { open } = await redisStage(t);
   const [worker, other] = [await open(), await open()];
