@@ -15,6 +15,8 @@ const DONE: OpResult = { status: 'ok', version: 0 };
 export interface OperationGate {
   /** Called before each transaction, with its first operation. Returns null to run it, or else the result of its operations. */
   admit(op: Op, batch: BatchCommand): OpResult | null;
+  /** Called instead of `admit` for a chained request that does not run. */
+  pass(): void;
   /** Called after the last transaction of a plain batch. */
   end(): void;
 }
@@ -64,8 +66,9 @@ function runPlain(
   let last = DONE;
   const apply = (op: Op): OpResult => {
     if (last.status === 'deferred') return DEFERRED;
-    if (last.status === 'not-found' && op.op === 'redis' && op.request?.isChained === true) return SKIPPED;
-    return gate?.admit(op, batch) ?? runAlone(txn, op);
+    if (last.status !== 'not-found' || !isChained(op)) return gate?.admit(op, batch) ?? runAlone(txn, op);
+    gate?.pass();
+    return SKIPPED;
   };
   const results = new Array<OpResult>(ops.length);
   for (let at = 0; at < ops.length; at++) {
@@ -77,6 +80,8 @@ function runPlain(
   gate?.end();
   return results;
 }
+
+export const isChained = (op: Op): boolean => op.op === 'redis' && op.request?.isChained === true;
 
 function runAlone(txn: Txn, op: Op): OpResult {
   if (txn.alarms.refuses(op)) return failed('no-space');
