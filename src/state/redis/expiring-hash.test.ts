@@ -187,6 +187,15 @@ test('one step removes any number of fields if few others remain, from cluster v
     }
 });
 
+test('large expired fields leave in bounded steps, even if few others remain', () => {
+  const redis = new Redis();
+  call(redis, 'HSET h permanent v');
+  for (let part = 0; part < 21; part++)
+    call(redis, `HSETEX h PX 10 FIELDS 100 100*(f${part}:# ${'v'.repeat(5_000)})`);
+  expire(redis.opened.machine, 20);
+  assert.ok((storedLength(redis) as number) > 1_000);
+});
+
 test('a hash disappears for all protocols with its last field, even while its record waits for removal', () => {
   const redis = new Redis({ expiredKeysMax: 1, eagerKeysMax: 1 });
   const { machine } = redis.opened;

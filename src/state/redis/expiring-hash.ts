@@ -12,7 +12,7 @@ import { timeBase, timeOffsetOf, type TimeBase, type TimeOffsets } from '../form
 import type { Collection } from './collection.ts';
 import { Dictionary, HASH_BYTES, type Entry, type Wanted } from './dictionary.ts';
 import { decodeScore, encodeScore, SCORE_BYTES } from './scores.ts';
-import type { Tree } from './tree.ts';
+import { NODE_BYTES_MAX, type Tree } from './tree.ts';
 import { costOfBytes } from './work.ts';
 
 /** What the times of fields refer to. */
@@ -29,8 +29,8 @@ export const BY_FIELD_TREE = 1;
 
 /** Finding a live field by its index costs about as much as passing this many expired ones. */
 const SKIPPED_PER_SEARCH = 32;
-/** Cutting around this many live fields loads a few thousand pages at most. */
-const SPARED_FIELDS_MAX = 64;
+/** Cutting around this many live fields loads or frees a few thousand pages at most. */
+const LIVE_FIELDS_MAX = 64;
 
 export class ExpiringHash {
   readonly collection: Collection;
@@ -165,10 +165,13 @@ export class ExpiringHash {
 
   /** Whether `cutExpired` is cheaper than `removeExpired`, and short enough for one log entry. */
   get isAlmostExpired(): boolean {
-    return this.#hiddenCount > SKIPPED_PER_SEARCH * SPARED_FIELDS_MAX && this.size <= SPARED_FIELDS_MAX;
+    const [{ bytes, count }] = this.collection.trees;
+    // A large field has a page of its own size, so a limit on the pages would not limit the bytes.
+    if (bytes > NODE_BYTES_MAX * count) return false;
+    return this.#hiddenCount > SKIPPED_PER_SEARCH * LIVE_FIELDS_MAX && this.size <= LIVE_FIELDS_MAX;
   }
 
-  /** Removes all expired fields without reading them, by cutting off the subtrees between the live ones. Returns their number. */
+  /** Removes all expired fields without reading most of them, by cutting off the subtrees between the live ones. Returns their number. */
   cutExpired(): number {
     const hidden = this.#hiddenCount;
     const { firstMs = NaN } = this.collection.fieldTimes ?? {};
