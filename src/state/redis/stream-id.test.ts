@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { boundId, formatId, ID_MAX, nextId, parseId, strictId } from './stream-id.ts';
+import { boundId, formatId, ID_MAX, idOfKey, nextId, parseId, strictId } from './stream-id.ts';
 
 const MAX = 2n ** 64n - 1n;
 const PARTS = [
@@ -31,4 +31,9 @@ test('the sequence number carries into the milliseconds', () => {
   assert.ok(nextId(ID_MAX) > ID_MAX);
   assert.throws(() => boundId('(0-0', 'end'), /invalid end ID/);
   assert.throws(() => boundId(`(${MAX}-${MAX}`, 'start'), /invalid start ID/);
+});
+
+test('a damaged key that is too short counts only with its whole 32-bit words, as in release 6', () => {
+  const ids = [0, 3, 4, 7, 9].map((length) => formatId(idOfKey('\x01'.repeat(length))));
+  assert.deepEqual(ids, ['0-0', '0-0', '0-16843009', '0-16843009', '0-72340172838076673']);
 });

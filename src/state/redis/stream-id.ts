@@ -37,8 +37,11 @@ function partAt(id: StreamId, at: number): number | bigint {
 
 export const formatId = (id: StreamId): string => `${partAt(id, 0)}-${partAt(id, PART_BYTES)}`;
 
-/** The id at the end of a key. */
-export const idOfKey = (key: string): StreamId => key.slice(-ID_BYTES).padStart(ID_BYTES, '\0') as StreamId;
+/** The id at the end of a key. Of a damaged key that is too short, only whole 32-bit words count, because replicas must agree with release 6. */
+export const idOfKey = (key: string): StreamId =>
+  (key.length >= ID_BYTES
+    ? key.slice(-ID_BYTES)
+    : key.slice(key.length % 4).padStart(ID_BYTES, '\0')) as StreamId;
 
 /** The first id of a millisecond. */
 export const idAtTime = (ms: number): StreamId => (encodePart(ms) + PART_MIN) as StreamId;
