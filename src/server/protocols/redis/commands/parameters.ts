@@ -47,7 +47,7 @@ type Parameters = Readonly<Record<string, Parameter>>;
 
 /** Some parameters, by their names in lower case. A lookup of one name does not build the parameters of the other groups. */
 interface Group {
-  readonly names: (client: RedisClient) => string[];
+  readonly all: (client: RedisClient) => (readonly [name: string, parameter: Parameter])[];
   readonly find: (client: RedisClient, name: string) => Parameter | undefined;
 }
 
@@ -56,7 +56,8 @@ const groupOf = <T>(
   fieldsOf: (client: RedisClient) => Readonly<Record<string, T>> | undefined,
   build: (value: T, client: RedisClient, name: string) => Parameter,
 ): Group => ({
-  names: (client) => Object.keys(fieldsOf(client) ?? {}),
+  all: (client) =>
+    Object.entries(fieldsOf(client) ?? {}).map(([name, value]) => [name, build(value, client, name)]),
   find(client, name) {
     const fields = fieldsOf(client) ?? {};
     return Object.hasOwn(fields, name) ? build(fields[name] as T, client, name) : undefined;
@@ -328,8 +329,9 @@ const GROUPS: readonly Group[] = [
   ),
 ];
 
-/** The names of the parameters that have a value. They can repeat. */
-export const parameterNames = (client: RedisClient): string[] => GROUPS.flatMap(({ names }) => names(client));
+/** The parameters that have a value, by their names in lower case. */
+export const allParameters = (client: RedisClient): ReadonlyMap<string, Parameter> =>
+  new Map(GROUPS.toReversed().flatMap(({ all }) => all(client)));
 
 /** Returns undefined unless the parameter has a value. The name is in lower case. */
 export function parameterOf(client: RedisClient, name: string): Parameter | undefined {

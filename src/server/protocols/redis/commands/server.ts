@@ -11,18 +11,18 @@ import { setRequiredPassword } from '../acl/user-changes.ts';
 import { asAdministrator } from './as-administrator.ts';
 import { info, lastSave } from './info.ts';
 import { maxmemoryChange } from './maxmemory.ts';
-import { Changes, parameterNames, parameterOf, setterOf, TLS_PARAMETERS } from './parameters.ts';
+import { allParameters, Changes, parameterOf, setterOf, TLS_PARAMETERS } from './parameters.ts';
 import { waitForReplicas } from './wait.ts';
 
 function getParameters(client: RedisClient, args: readonly string[]): ResultOrTask {
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
   return client.read((view) => {
-    const hasWildcards = patterns.some((pattern) => literalPrefix(pattern) !== pattern);
-    const names = matching([...new Set(hasWildcards ? parameterNames(client) : patterns)], patterns);
+    const all = patterns.some((pattern) => literalPrefix(pattern) !== pattern) ? allParameters(client) : null;
+    const names = matching([...(all?.keys() ?? new Set(patterns))], patterns);
     if (!Array.isArray(names)) return names;
     const items: string[] = [];
     for (const name of names) {
-      const parameter = parameterOf(client, name);
+      const parameter = all?.get(name) ?? parameterOf(client, name);
       if (parameter !== undefined) items.push(name, String(parameter.get(view)));
     }
     return map(items);
