@@ -48,8 +48,6 @@ const FEATURES = {
   redisGroups: 7,
   /** A plain SET counts against the limit on the changes of an entry, like every other write. */
   limitedSets: 7,
-  /** The commands that are pipelined behind a blocking pop can share its batch, and are skipped if it has to wait. */
-  chainedRequests: 7,
   /** RANDOMKEY does not list the first thousand keys of a large database. */
   sampledRandomKeys: 7,
   /** Expiry removes all expired fields of a hash at once, if few others remain. */

@@ -67,8 +67,6 @@ export interface RedisRequest {
   readonly at?: number | undefined;
   /** Lets the client's server recognize the request when it executes it (`KeyObserver`). It does not affect the result. */
   readonly tag?: string | undefined;
-  /** True if it is pipelined behind a blocking pop. It is skipped if the operation before it in the batch has the status `not-found`. */
-  readonly isChained?: boolean | undefined;
   /** Filled in by the service. */
   readonly origin?: RequestOrigin | undefined;
 }
@@ -83,13 +81,12 @@ export interface RequestOrigin {
 
 export const NO_ORIGIN: RequestOrigin = { user: '', epochMs: 0, isLeader: false };
 
-const FLAG = { resp3: 1, isBlock: 2, isLeader: 4, hasTag: 8, isChained: 16 } as const;
+const FLAG = { resp3: 1, isBlock: 2, isLeader: 4, hasTag: 8 } as const;
 
-const flagsOf = ({ resp, watched, tag, isChained, origin }: RedisRequest): number =>
+const flagsOf = ({ resp, watched, tag, origin }: RedisRequest): number =>
   (resp === 3 ? FLAG.resp3 : 0) |
   (watched === undefined ? 0 : FLAG.isBlock) |
   (tag === undefined ? 0 : FLAG.hasTag) |
-  (isChained === true ? FLAG.isChained : 0) |
   (origin?.isLeader === true ? FLAG.isLeader : 0);
 
 /** An encoded request is a header and a body. In the log, consecutive requests can share one header (`state/format/plain-batch.ts`). */
@@ -162,10 +159,7 @@ export function readBody(reader: Reader, { flags, database, origin }: RequestHea
   const tag = (flags & FLAG.hasTag) === 0 ? undefined : reader.text();
   if (!reader.isAtEnd || (watched === undefined && commands.length !== 1)) throw new Malformed();
   const resp = (flags & FLAG.resp3) === 0 ? 2 : 3;
-  const request: RedisRequest =
-    (flags & FLAG.isChained) === 0
-      ? { database, resp, commands, watched, origin }
-      : { database, resp, commands, watched, origin, isChained: true };
+  const request: RedisRequest = { database, resp, commands, watched, origin };
   return tag === undefined ? request : { ...request, tag };
 }
 

@@ -81,23 +81,6 @@ test('the affected writes share a key with a skipped or affected one, or compare
   assert.deepEqual(skipping(['1:1:2'], log).affected, ['3:1:1', '3:1:2', '4:1:1', '4:1:2']);
 });
 
-const redis = (line: string, isChained = false): Op => ({
-  op: 'redis',
-  request: { database: 0, resp: 2, commands: [line.split(' ')], isChained },
-});
-
-test('a position counts the chained requests that did not run', () => {
-  const ops = [redis('blpop q 0'), redis('incr n', true), set('skipped', '1'), set('kept', '1')];
-  const { machine } = skipping(['1:1:3'], [batch(1, ops)]);
-  assert.deepEqual([textOf(machine, 'skipped'), textOf(machine, 'kept')], [undefined, '1']);
-});
-
-test('the requests that are chained to an affected pop are affected', () => {
-  const ops = [redis('blpop q 0'), redis('incr a', true), redis('incr b', true), redis('incr c')];
-  const log = [batch(1, [redis('rpush q x')]), batch(2, ops)];
-  assert.deepEqual(skipping(['1:1:1'], log).affected, ['2:1:1', '2:1:2', '2:1:3']);
-});
-
 for (const release of [5, 7])
   test(`at cluster version ${release}, the report names the users of skipped and affected requests`, () => {
     const machine = new MigratingMachine(new MemoryStorage());

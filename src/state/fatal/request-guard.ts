@@ -83,10 +83,6 @@ export class RequestGuard implements OperationGate {
     return admit?.(op, batch) === false ? failed('deferred') : null;
   }
 
-  pass(): void {
-    this.#opNumber++;
-  }
-
   end(): void {
     this.#enter('all');
   }

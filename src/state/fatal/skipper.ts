@@ -9,7 +9,6 @@ import {
   type SkipReport,
 } from '../../common/fatal-request.ts';
 import type { KvStateMachine } from '../machine/machine.ts';
-import { isChained } from '../txn/batch.ts';
 import { Dependencies } from './dependencies.ts';
 import { nameRequest, opsOf, type LoggedCommand } from './logged-request.ts';
 
@@ -93,15 +92,12 @@ export class Skipper {
       isRefused ||
       entryIndexOf(at) === this.#lastSkipIndex ||
       (batch.atomic && batch.ops.some((op) => dependencies.affects(op)));
-    let isAffected = false;
     for (const [offset, op] of batch.ops.entries()) {
       const part = offset + 1;
       if (part <= earlierOps || this.#skipped.has(`${at}${part}`)) continue;
       if (results[offset]?.status === 'deferred') continue;
       this.#laterCount++;
-      // Whether a chained request runs depends on the result of the one before it.
-      isAffected = isWhollyAffected || (isAffected && isChained(op)) || dependencies.affects(op);
-      if (!isAffected) continue;
+      if (!isWhollyAffected && !dependencies.affects(op)) continue;
       dependencies.add(op);
       if (this.#affectedCount++ < LISTED_MAX)
         this.#affected.push(nameRequest(logged, part, this.#machine.replayed.access));

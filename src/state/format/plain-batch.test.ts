@@ -236,7 +236,6 @@ const redisOp: fc.Arbitrary<Op> = fc
       },
       ...(variant === 5 ? { commands: block, watched } : { commands: [single], watched: undefined }),
       ...(variant === 6 && { tag }),
-      ...(variant === 7 && { isChained: true }),
     },
   }));
 const mixedBatch = fc

@@ -8,15 +8,12 @@ import type { Txn } from './txn.ts';
 import { handlerOf } from './handlers.ts';
 
 const DEFERRED = failed('deferred');
-const SKIPPED = failed('not-found');
 const DONE: OpResult = { status: 'ok', version: 0 };
 
 /** Lets a replay follow the transactions of a batch, and keep them from running. */
 export interface OperationGate {
   /** Called before each transaction, with its first operation. Returns null to run it, or else the result of its operations. */
   admit(op: Op, batch: BatchCommand): OpResult | null;
-  /** Called instead of `admit` for a chained request that does not run. */
-  pass(): void;
   /** Called after the last transaction of a plain batch. */
   end(): void;
 }
@@ -54,7 +51,7 @@ function isHeld(txn: Txn, { lock, token }: Fence): boolean {
 
 /**
  * Commits each operation separately. After a deferred one, all the rest are deferred too, so that a retry
- * keeps their order. A chained Redis request shares the `not-found` of the operation before it, without running.
+ * keeps their order.
  */
 function runPlain(
   txn: Txn,
@@ -64,12 +61,8 @@ function runPlain(
 ): OpResult[] {
   const { ops } = batch;
   let last = DONE;
-  const apply = (op: Op): OpResult => {
-    if (last.status === 'deferred') return DEFERRED;
-    if (last.status !== 'not-found' || !isChained(op)) return gate?.admit(op, batch) ?? runAlone(txn, op);
-    gate?.pass();
-    return SKIPPED;
-  };
+  const apply = (op: Op): OpResult =>
+    last.status === 'deferred' ? DEFERRED : (gate?.admit(op, batch) ?? runAlone(txn, op));
   const results = new Array<OpResult>(ops.length);
   for (let at = 0; at < ops.length; at++) {
     const op = ops[at] as Op;
@@ -80,8 +73,6 @@ function runPlain(
   gate?.end();
   return results;
 }
-
-export const isChained = (op: Op): boolean => op.op === 'redis' && op.request?.isChained === true;
 
 function runAlone(txn: Txn, op: Op): OpResult {
   if (txn.alarms.refuses(op)) return failed('no-space');

@@ -39,8 +39,6 @@ export class DataCommands implements Submitter {
   readonly #reads: RedisReads;
   /** The version of the store when the current group was submitted. */
   #submittedAt = 0;
-  /** The number of its commands that were submitted. The others wait for these to complete. */
-  #submittedCount = 0;
   /** True if blocked clients follow the current group in its batch. They get their results first. */
   #isFollowed = false;
   #blocked: BlockedCommand | null = null;
@@ -70,8 +68,6 @@ export class DataCommands implements Submitter {
     const ops: WriteOp[] = [];
     let writes = false;
     let isHeld = false;
-    const blockers: DataRequest[] = [];
-    let isChained = false;
     for (let at = 0; at < pipeline.length; at++) {
       const step = pipeline.requestAt(at);
       if (step === null) continue;
@@ -88,30 +84,25 @@ export class DataCommands implements Submitter {
         writes ||= others === 'taking';
       }
       if (tracker !== null) step.track(tracking, tracker);
-      ops.push({ op: 'redis', request: isChained ? { ...step.request, isChained } : step.request });
+      ops.push({ op: 'redis', request: step.request });
       writes ||= this.#needsLog(step);
       isHeld ||= subscriptions.wouldOvertake(step.request);
-      if (step.mayBlock) blockers.push(step);
-      isChained ||= step.expectsElement;
     }
     if (ops.length === 0) return this.#driver.end();
     this.#submittedAt = setup.service.store.version;
-    this.#submittedCount = ops.length;
-    const isImmediate = mayAnswer && !writes && blockers.length === 0;
+    const isImmediate = mayAnswer && !writes && pipeline.lastRequest?.mayBlock !== true;
     const view = isImmediate ? setup.service.readAtOnce(this.#client.principal) : null;
     if (view !== null) return this.#read(view);
     const { deadlineMs } = this.#client;
     pipeline.isBusy = true;
-    if (!writes) this.#awaitBarrier(deadlineMs, blockers[0]);
+    if (!writes) this.#awaitBarrier(deadlineMs);
     else if (isHeld)
       subscriptions.holdWrite(deadlineMs, (failure) =>
         this.#client.principal.guard.run(() =>
-          failure === null
-            ? this.#write(ops, blockers, deadlineMs)
-            : this.#onWritten({ ok: false, error: failure }),
+          failure === null ? this.#write(ops, deadlineMs) : this.#onWritten({ ok: false, error: failure }),
         ),
       );
-    else this.#write(ops, blockers, deadlineMs);
+    else this.#write(ops, deadlineMs);
   }
 
   /** Returns true if the group has to wait for `DataRequest.prepare`, which only its last step can have. */
@@ -134,16 +125,17 @@ export class DataCommands implements Submitter {
 
   // Writes.
 
-  #write(ops: readonly WriteOp[], blockers: readonly DataRequest[], deadlineMs: number): void {
+  #write(ops: readonly WriteOp[], deadlineMs: number): void {
     const { principal } = this.#client;
     const { service } = this.#client.setup;
     const { waiters, polls } = service.redis;
     polls.logBefore(ops, this.#blocked?.arrivedMs ?? this.#pipeline.startMs);
-    if (blockers.length > 0) {
-      const requests = blockers.map(({ request }) => request);
-      for (const request of requests) polls.countLogged(request, 1);
+    const last = this.#pipeline.lastRequest;
+    if (last?.mayBlock === true) {
+      const { request } = last;
+      polls.countLogged(request, 1);
       const done = (outcome: WriteOutcome): void => {
-        for (const request of requests) polls.countLogged(request, -1);
+        polls.countLogged(request, -1);
         this.#onWritten(outcome);
       };
       service.write(ops, deadlineMs, done, principal);
@@ -153,7 +145,7 @@ export class DataCommands implements Submitter {
 
   readonly #onWritten = (outcome: WriteOutcome): void => {
     this.#pipeline.isBusy = false;
-    for (let at = 0, count = this.#submittedCount; at < count; at++) {
+    for (let at = 0; ; at++) {
       const step = this.#pipeline.skipToRequest();
       if (step === null) break;
       const result = outcome.ok ? (outcome.refusals?.get(at) ?? outcome.results[at]) : outcome.error;
@@ -182,10 +174,11 @@ export class DataCommands implements Submitter {
   // Reads.
 
   /** A blocking poll, which ends its group, gives up the barrier if a later write names one of its keys. */
-  #awaitBarrier(deadlineMs: number, step: DataRequest | undefined): void {
+  #awaitBarrier(deadlineMs: number): void {
     const { principal } = this.#client;
     const { service } = this.#client.setup;
-    if (step?.isPoll !== true)
+    const step = this.#pipeline.lastRequest;
+    if (step === null || !step.isPoll || !step.mayBlock)
       return service.read(principal, deadlineMs, this.#onBarrier, false, this.#plannedReads);
     const remove = service.redis.polls.addBlocking(step.request, this.#pipeline.startMs, () => {
       step.isPoll = false;
@@ -242,7 +235,7 @@ export class DataCommands implements Submitter {
     }
   }
 
-  /** Answers a read once the log has stored the scripts and cursors that its reply refers to. */
+  /** This is not part of `#answerReads`, whose other closures would then keep the reply in memory while the connection waits for its turn. */
   #finishRead(step: DataRequest, { encoded, blocked, scripts }: ReturnType<ReadView['redis']>): void {
     if (scripts === null) return this.#finish(step, encoded, blocked);
     this.#pipeline.isBusy = true;
@@ -286,21 +279,10 @@ export class DataCommands implements Submitter {
     this.#blocked ??= new BlockedCommand(this.#client, this, step, blocked, pipeline.startMs);
     // An early attempt must follow the write that it expects into the log.
     step.isPoll = false;
-    pipeline.postponeRest();
-    this.#client.lastCommand = step.blocker?.name ?? '';
     if (blocked.retry !== undefined) step.request = { ...step.request, commands: [blocked.retry] };
     const refusal = this.#blocked.wait(this.#submittedAt, blocked.retryMs);
     if (refusal === null) pipeline.isBusy = true;
     else this.#fail(refusal);
-  }
-
-  /** The first step of the group that waits if it finds nothing. */
-  #firstWaiting(): DataRequest | null {
-    for (let at = 0; at < this.#pipeline.length; at++) {
-      const step = this.#pipeline.requestAt(at);
-      if (step?.wouldWait === true) return step;
-    }
-    return null;
   }
 
   resubmit(): void {
@@ -311,8 +293,8 @@ export class DataCommands implements Submitter {
   /** Ends a blocking command as if its timeout had passed, or with an error. Returns false if there is none. */
   unblock(withError: boolean): boolean {
     const pipeline = this.#pipeline;
-    const step = pipeline.hasEnded ? null : this.#firstWaiting();
-    if (step === null || step.unblockedBy !== null) return false;
+    const step = pipeline.length > 0 && !pipeline.hasEnded ? pipeline.lastRequest : null;
+    if (step === null || !step.wouldWait || step.unblockedBy !== null) return false;
     // An attempt in flight may take an element, which the client must then get.
     if (!this.isWaiting) step.unblockedBy = withError ? 'error' : 'timeout';
     else {
@@ -337,8 +319,8 @@ export class DataCommands implements Submitter {
 }
 
 /**
- * True if a command has had no effect and must be submitted again, with all after it: its log entry was full, it was
- * chained to a command that blocks, or it would block and its result was recorded without the keys to wait for.
+ * True if a command has had no effect and must be submitted again, with all after it: its log entry was full, or it would block
+ * and its result was recorded without the keys to wait for.
  */
 const mustRepeat = ({ status, blocked }: WriteResult): boolean =>
   status === 'deferred' || (status === 'not-found' && blocked === undefined);

@@ -6,10 +6,6 @@ import type { ResultOrTask } from './redis-client.ts';
 
 type Tracking = KvService['redis']['tracking'];
 
-/** True if a blocking command waits when it finds nothing. XREAD and XREADGROUP do that only with BLOCK. */
-export const waitsIfEmpty = ({ blocking }: Command, args: readonly string[]): boolean =>
-  blocking?.type !== 'stream' || args.some((arg) => /^block$/i.test(arg));
-
 /** A command or MULTI block that the state machine executes. */
 export class DataRequest {
   request: RedisRequest;
@@ -21,8 +17,6 @@ export class DataRequest {
   blocker: Command | null = null;
   /** True for a write that a read barrier can answer if it finds nothing (`Polls`). */
   isPoll = false;
-  /** True for a blocking command that will probably not wait. Later commands can then join its group. */
-  expectsElement = false;
   /** How the command ends if its attempt in flight finds nothing, because its wait has ended in the meantime. */
   unblockedBy: 'timeout' | 'error' | null = null;
   /** True if the client may cache what the request reads. */
@@ -46,11 +40,16 @@ export class DataRequest {
 
   /** True if later commands must not be parsed before this one has completed. */
   get endsGroup(): boolean {
-    return (this.wouldWait && !this.expectsElement) || this.prepare !== null || this.finish !== null;
+    return this.mayBlock || this.prepare !== null || this.finish !== null;
   }
 
+  /** True if the command waits when it finds nothing. XREAD and XREADGROUP do that only with BLOCK. */
   get wouldWait(): boolean {
-    return this.blocker !== null && waitsIfEmpty(this.blocker, this.request.commands[0] ?? []);
+    if (!this.mayBlock) return false;
+    return (
+      this.blocker?.blocking?.type !== 'stream' ||
+      this.request.commands[0]?.some((arg) => /^block$/i.test(arg)) === true
+    );
   }
 
   /**

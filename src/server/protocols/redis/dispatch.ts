@@ -30,7 +30,7 @@ import {
   refuseEarlyClient,
   usesData,
 } from './data-gate.ts';
-import { DataRequest, waitsIfEmpty } from './data-request.ts';
+import { DataRequest } from './data-request.ts';
 import { EagerStep } from './eager-step.ts';
 import { ownDenial, withOwnName } from './acl/own-rules.ts';
 import type { PortMode } from './cluster-view.ts';
@@ -273,17 +273,6 @@ export function delayOf(client: RedisClient, given: Args): Promise<void> | null 
   return pause !== null && (pause.includesReads || all.some(mayWrite)) ? pause.ended : null;
 }
 
-/**
- * Whether a command can join the batch of a pop that may have to wait (`RedisRequest.isChained`). It would then be planned and submitted
- * twice, so planning must not change the client, and neither MONITOR nor the audit log must be listening.
- */
-export function canBeChained(client: RedisClient, given: Args | RespFault): boolean {
-  const { activity, gate } = client.setup.service;
-  if (given instanceof RespFault || activity.feed.isOn || gate.auditor !== null) return false;
-  const command = lookUp(withOriginalName(client, given) ?? given, false);
-  return !(command instanceof RedisError || isPortCommand(command));
-}
-
 /** The parser admits any argument that could be a key, so a lower `valueBytesMax` is enforced here. Patterns and options need some space. */
 function valueExcess({ setup }: RedisClient, command: Command, args: Args): RedisError | null {
   if (setup.settings.redisValueBytesMax >= limits.keyBytesCeiling) return null;
@@ -321,12 +310,10 @@ function planData(client: RedisClient, command: Command, args: Args): Step {
   const excess = isRead && !command.isScripting ? null : logExcess(client, request, bytes);
   if (excess !== null) return excess;
   const step = new DataRequest(request, bytes, isRead);
-  // XREAD without BLOCK is an ordinary read. XREADGROUP takes entries even then, so it must not overtake blocked consumers.
-  if (command.blocking !== undefined && (!isRead || waitsIfEmpty(command, args))) {
-    step.blocker = command;
-    step.expectsElement = client.setup.service.redis.polls.expectsElement(request);
-  }
-  step.isPoll = command.flags.has('poll') && !step.expectsElement;
+  if (command.blocking !== undefined) step.blocker = command;
+  // XREAD without BLOCK is an ordinary read, which later commands can follow in its group.
+  if (isRead && !step.wouldWait) step.blocker = null;
+  step.isPoll = command.flags.has('poll');
   if (hasCursors(command, args)) resolveCursors(client, step);
   if (!command.flags.has('cursor')) return step;
   step.finish = (reply) => (done) => replyWithCursors(client, shortenCursor(client, args, reply), done);

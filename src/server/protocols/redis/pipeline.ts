@@ -6,7 +6,7 @@ import { describeRedisStart, type CommandStatistics } from '../../service/kv-ser
 import { commandBytesMax, commandLimit, commandLimitName } from './command-limit.ts';
 import { DataRequest } from './data-request.ts';
 import { logIfDenied } from './denials.ts';
-import { canBeChained, delayOf, plan, type Step } from './dispatch.ts';
+import { delayOf, plan, type Step } from './dispatch.ts';
 import { EagerStep } from './eager-step.ts';
 import type { Output } from './output.ts';
 import type { RedisClient, Result, ResultOrTask } from './redis-client.ts';
@@ -36,9 +36,9 @@ export interface Driver {
 
 /**
  * The commands of one connection, from its input to its output. Commands become steps, which complete strictly in order, and each step
- * gives exactly one reply. Consecutive data commands form a group. A port command or a command that will probably block ends its group,
+ * gives exactly one reply. Consecutive data commands form a group. A port command or a blocking command waits for the group before it,
  * and nothing after it is parsed until it has completed. Changes of subscriptions are the exception: the group stays open while they
- * are in flight. Only single data commands can follow a pop that will probably not block. If it does, they are planned again later.
+ * are in flight.
  */
 export class Pipeline {
   /** True while waiting for a callback that will continue with the next step. */
@@ -64,13 +64,8 @@ export class Pipeline {
   /** True if all complete commands have been parsed. */
   #needsInput = true;
   #hasEnded = false;
-  /** The last parsed command, until it is planned. */
-  #parsed: readonly string[] | RespFault | null = null;
-  /** The commands of the steps that follow the group's first pop with `expectsElement`. */
-  readonly #chained: (readonly string[])[] = [];
-  /** The commands that `postponeRest` has taken out of their group, last first. They precede `#parsed`. */
-  readonly #postponed: (readonly string[])[] = [];
-  #postponedBytes = 0;
+  /** The next command, if it has been parsed and waits; see `delayOf`. */
+  #delayed: readonly string[] | null = null;
   #awaitsDelay = false;
 
   constructor(client: RedisClient, flow: FlowControl, output: Output, driver: Driver) {
@@ -108,7 +103,7 @@ export class Pipeline {
 
   /** The bytes of the input that has not been parsed, and of the planned commands. */
   get memory(): { readonly input: number; readonly commands: number } {
-    return { input: this.#parser.bufferedBytes, commands: this.#stepsBytes + this.#postponedBytes };
+    return { input: this.#parser.bufferedBytes, commands: this.#stepsBytes };
   }
 
   /** The step at this offset from the next one, if it is a data command. */
@@ -117,7 +112,7 @@ export class Pipeline {
     return step instanceof DataRequest ? step : null;
   }
 
-  /** The last step of the group, if it is a data command. No other step can need preparation. */
+  /** The last step of the group, if it is a data command. No other step can block, or need preparation. */
   get lastRequest(): DataRequest | null {
     return this.requestAt(this.length - 1);
   }
@@ -130,27 +125,8 @@ export class Pipeline {
   /** Drops the step at this offset from the next one, and all commands after it. */
   dropFrom(offset: number): void {
     this.#parser.close();
-    this.#parsed = null;
-    this.#postponed.length = this.#postponedBytes = 0;
+    this.#delayed = null;
     this.#steps.length = this.#next + offset;
-  }
-
-  /**
-   * Takes back the steps behind the next one, which has to wait. They are planned again after the wait, because the user's permissions
-   * and the server's role can change in the meantime.
-   */
-  postponeRest(): void {
-    while (this.length > 1) {
-      const step = this.#steps.pop() as Step;
-      const statistics = this.#commands[this.#steps.length];
-      if (statistics) statistics.received--;
-      if (step instanceof DataRequest) step.untrack(this.#client.setup.service.redis.tracking);
-      const command = this.#chained.pop() as readonly string[];
-      this.#postponed.push(command);
-      this.#stepsBytes -= bytesOf(step);
-      this.#postponedBytes += commandBytes(command);
-      this.#needsInput = false;
-    }
   }
 
   /** Executes steps until one has to wait. Returns true if that is a data command, which the caller must submit. */
@@ -230,37 +206,29 @@ export class Pipeline {
     this.#dropAnswered();
     const known = steps.length;
     this.#isGroupOpen = true;
-    let isChained = false;
     while (!this.#needsInput && steps.length < GROUP_STEPS_MAX && this.#stepsBytes < GROUP_BYTES_MAX) {
       if (client.isAuthorizing) break;
-      const postponed = this.#postponed.at(-1);
-      const command = postponed ?? (this.#parsed ??= this.#parser.next(client.principal.isAuthenticated));
+      const command = this.#delayed ?? this.#parser.next(client.principal.isAuthenticated);
+      this.#delayed = null;
       this.#needsInput = command === null;
-      if (command === null || (isChained && !canBeChained(client, command))) break;
+      if (command === null) break;
       const delay = command instanceof RespFault ? null : delayOf(client, command);
       if (delay !== null) {
+        this.#delayed = command as readonly string[];
         this.#runAfter(delay);
         break;
       }
-      if (postponed === undefined) this.#parsed = null;
-      else this.#postponedBytes -= commandBytes(this.#postponed.pop() as readonly string[]);
-      if (isChained) this.#chained.push(command as readonly string[]);
       const step = plan(client, command);
       this.#commands[steps.length] = client.planned;
       steps.push(step);
       // A function holds its arguments. It ends its group, so it is never dropped before the others.
       this.#stepsBytes +=
         typeof step === 'function' && Array.isArray(command) ? commandBytes(command) : bytesOf(step);
-      // `#chained` keeps the arguments of a refused command, which its reply does not count, so that ends the group.
-      if (typeof step === 'string' && !isChained) continue;
+      if (typeof step === 'string') continue;
       if (step instanceof EagerStep && this.#isGroupOpen) step.start(this.#onEagerResult);
       else {
         this.#isGroupOpen = false;
-        if (!(step instanceof DataRequest)) break;
-        // Each further wrong guess would send the rest of the postponed commands through the log again.
-        if (postponed !== undefined) step.expectsElement = false;
-        if (step.endsGroup) break;
-        isChained ||= step.expectsElement;
+        if (!(step instanceof DataRequest) || step.endsGroup) break;
       }
     }
     if (steps.length === known) return false;
@@ -281,7 +249,6 @@ export class Pipeline {
   }
 
   #dropAnswered(): void {
-    if (this.#chained.length > 0) this.#chained.length = 0;
     if (this.#next === this.#steps.length) this.#steps.length = this.#stepsBytes = 0;
     else {
       for (const step of this.#steps.splice(0, this.#next)) this.#stepsBytes -= bytesOf(step);
@@ -346,8 +313,7 @@ export class Pipeline {
     const queued =
       transaction === null ? 0 : transaction.bytes + transaction.commands.length * QUEUED_OVERHEAD_BYTES;
     const held = this.#hasEnded || this.#flow.isGone ? 0 : queued + client.watchedBytes;
-    const overhead = (this.length + this.#postponed.length) * STEP_OVERHEAD_BYTES;
-    const steps = this.#hasEnded ? 0 : this.#stepsBytes + this.#postponedBytes + overhead;
+    const steps = this.#hasEnded ? 0 : this.#stepsBytes + this.length * STEP_OVERHEAD_BYTES;
     const { memory } = this.#flow;
     memory.missing = parser.missingBytes;
     memory.started = parser.startedBytes - memory.missing + (isPartial ? parser.bufferedBytes : 0) + held;
@@ -367,7 +333,7 @@ export class Pipeline {
   end(): void {
     this.#hasEnded = this.hasInputEnded = true;
     this.#parser.close();
-    this.#stepsBytes = this.#postponedBytes = 0;
+    this.#stepsBytes = 0;
   }
 }
 

@@ -1,12 +1,10 @@
 /** Blocking commands and subscriptions. */
 import assert from 'node:assert/strict';
-import { test, type TestContext } from 'node:test';
+import { test } from 'node:test';
 import { limits } from '../../../common/limits.ts';
 import { RedisExecutor } from '../../../state/redis/executor.ts';
 import { Stream } from '../../../state/redis/stream.ts';
-import { Policy } from '../../service/access/policy.ts';
 import { DataCommands } from './data-commands.ts';
-import { RedisClient } from './redis-client.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import {
   CLOSED,
@@ -14,7 +12,6 @@ import {
   type RawRedis,
   type RedisStage,
 } from '#test/support/server/protocols/redis/redis.js';
-import { useCheapPasswords } from '#test/support/common/cheap-passwords.js';
 import { largeCase } from '#test/support/full.js';
 
 /** Blocks one new client of server 0 for each command, in order. */
@@ -281,138 +278,6 @@ test('pipelined XREADs share a read barrier unless they may wait', async (t) => 
     for (let left = 3; left > 0; left--) assert.match(await redis.next(), /1-0/);
     assert.equal(groups.mock.callCount(), expected, option);
   }
-});
-
-test('pipelined pops that find an element share a log entry, and so does XREADGROUP without BLOCK', async (t) => {
-  const redis = await (await redisStage(t)).open();
-  await redis.expect(['RPUSH q a b c', ':3'], ['XGROUP CREATE s g 0 MKSTREAM', '+OK']);
-  const groups = t.mock.method(DataCommands.prototype, 'submit');
-  await redis.expect(
-    ['BRPOPLPUSH q to 0', '$1 c'],
-    ['XREADGROUP GROUP g c STREAMS s >', '*-1'],
-    ['BLPOP none q 0', '*2 $1 q $1 a'],
-    ['LLEN q', ':1'],
-  );
-  assert.equal(groups.mock.callCount(), 1);
-});
-
-test('the commands behind a pop wait with it, even if they were in its log entry', async (t) => {
-  const stage = await redisStage(t, 2);
-  const [worker, other] = [await stage.open(1), await stage.open(1)];
-  await worker.expect(['RPUSH q a', ':1']);
-  const id = (await worker.call('CLIENT ID')).slice(1);
-  const pop = ['BLPOP q 0', 'INCR n'];
-  worker.send(...pop, ...pop, ...pop, 'BLPOP q 0.001', 'INCR n', ...pop);
-  const assertWaits = async (reply: string, count: number): Promise<void> => {
-    assert.deepEqual([await worker.next(), await worker.next()], [reply, `:${count}`]);
-    await other.until('INFO clients', /blocked_clients:1 /);
-    await other.expect(['GET n', `$1 ${count}`]);
-  };
-  await assertWaits('*2 $1 q $1 a', 1);
-  // The early attempt that follows this block finds another type.
-  await other.expect(['MULTI', '+OK'], ['RPUSH q x', '+QUEUED'], ['SET q text', '+QUEUED'], ['EXEC', /OK/]);
-  await other.expect(['DEL q', ':1'], ['GET n', '$1 1']);
-  await other.expect(['RPUSH q b', ':1']);
-  await assertWaits('*2 $1 q $1 b', 2);
-  await other.expect([`CLIENT UNBLOCK ${id}`, ':1']);
-  assert.deepEqual([await worker.next(), await worker.next()], ['*-1', ':3']);
-  await assertWaits('*-1', 4);
-  await other.expect(['RPUSH q c', ':1']);
-  assert.deepEqual([await worker.next(), await worker.next()], ['*2 $1 q $1 c', ':5']);
-});
-
-/** Pipelines the commands behind a pop that has to wait, although its key exists on arrival. */
-async function waitWith(worker: RawRedis, other: RawRedis, ...commands: string[]): Promise<void> {
-  await other.expect(['RPUSH q a', ':1']);
-  worker.send('BLPOP q 0', 'BLPOP q 0', ...commands);
-  assert.equal(await worker.next(), '*2 $1 q $1 a');
-  await other.until('INFO clients', /blocked_clients:1 /);
-}
-
-/** Enables authentication. The roles of the worker's user allow all commands but those that were last passed to `deny`. */
-async function withWorker(t: TestContext) {
-  useCheapPasswords(t);
-  const { cluster, open } = await redisStage(t);
-  const db = await cluster.client();
-  await db.access.setRole('careful', {});
-  await db.access.setUser('ada', { password: 'secret', roles: ['admin'] });
-  await db.access.setUser('app', { password: 'secret', roles: ['admin', 'careful'] });
-  const { access } = await cluster.client({ user: 'ada', password: 'secret' });
-  await access.enable();
-  const [worker, other] = [await open(), await open()];
-  await worker.expect(['AUTH app secret', '+OK']);
-  await other.expect(['AUTH ada secret', '+OK']);
-  return { worker, other, open, deny: (...deny: string[]) => access.setRole('careful', { deny }) };
-}
-
-test('the commands behind a waiting pop need the permissions that apply after the wait', async (t) => {
-  const { worker, other, deny } = await withWorker(t);
-  await waitWith(worker, other, 'INCR n', 'CONFIG SET timeout 100');
-  await deny('incr', 'config');
-  await other.expect(['RPUSH q b', ':1']);
-  assert.equal(await worker.next(), '*2 $1 q $1 b');
-  assert.match(await worker.next(), /^-NOPERM .*'incr'/);
-  assert.match(await worker.next(), /^-NOPERM .*'config\|set'/);
-});
-
-test('the denial of a waiting pop does not fail the commands behind it', async (t) => {
-  const { worker, other, deny } = await withWorker(t);
-  await waitWith(worker, other, 'SET k v');
-  await deny('blpop');
-  await other.expect(['RPUSH q b', ':1']);
-  assert.match(await worker.next(), /^-NOPERM .*'blpop'/);
-  assert.equal(await worker.next(), '+OK');
-});
-
-test('the denial of a push does not fail the pop that waits for its result', async (t) => {
-  const { worker, other, open, deny } = await withWorker(t);
-  await deny('rpush');
-  const waiter = await open();
-  waiter.send('AUTH ada secret', 'BLPOP q 0');
-  await other.until('INFO clients', /blocked_clients:1 /);
-  await worker.expect(['RPUSH q a', /^-NOPERM /], ['BLPOP q 0.001', '*-1']);
-});
-
-test('a command behind a waiting pop cannot write if the server has become a read-only replica', async (t) => {
-  const { open } = await redisStage(t);
-  const [worker, other] = [await open(), await open()];
-  await waitWith(worker, other, "EVAL return(redis.call('incr','n')) 0");
-  t.mock.getter(RedisClient.prototype, 'isReadOnly', () => true);
-  await other.expect(['RPUSH q b', ':1']);
-  assert.equal(await worker.next(), '*2 $1 q $1 b');
-  assert.match(await worker.next(), /^-READONLY /);
-});
-
-test('a command behind a waiting pop uses its rate quota once', async (t) => {
-  const { cluster, open } = await redisStage(t);
-  const [worker, other] = [await open(), await open()];
-  await (await cluster.client()).quotas.set('redis/0/n', { requests: 1 });
-  const counted = t.mock.method(Policy.prototype, 'decide').mock;
-  await waitWith(worker, other, 'INCR n');
-  const writes = counted.calls.flatMap(({ arguments: [, request] }) =>
-    request.type === 'write' ? request.ops : [],
-  );
-  assert.ok(!writes.some((op) => op.op === 'redis' && op.request?.commands[0]?.[0] === 'INCR'));
-  await other.expect(['RPUSH q b', ':1']);
-  assert.deepEqual([await worker.next(), await worker.next()], ['*2 $1 q $1 b', ':1']);
-});
-
-test('the commands behind a waiting pop do not show until they run, and then count once', async (t) => {
-  const { open } = await redisStage(t);
-  const [worker, other, monitor] = [await open(), await open(), await open()];
-  await waitWith(worker, other, 'INCR n', 'SELECT 1', 'MULTI', 'INCR n', 'EXEC');
-  await other.expect(['CLIENT LIST', /flags=b db=0 .* cmd=blpop /], ['RPUSH q b', ':1']);
-  for (const reply of ['*2 $1 q $1 b', ':1', '+OK', '+OK', '+QUEUED', '*1 :1'])
-    assert.equal(await worker.next(), reply);
-  await other.expect(['INFO commandstats', /cmdstat_incr:calls=2,/]);
-
-  await worker.expect(['SELECT 0', '+OK']);
-  await monitor.expect(['MONITOR', '+OK']);
-  await waitWith(worker, other, 'INCR n', 'ECHO end');
-  await other.expect(['RPUSH q b', ':1']);
-  let lines = '';
-  while (!lines.includes('"end"')) lines += await monitor.next();
-  assert.deepEqual(lines.match(/"(RPUSH|INCR)"/gi), ['"RPUSH"', '"RPUSH"', '"INCR"']);
 });
 
 test('messages and counts cover all servers', async (t) => {

@@ -1,5 +1,4 @@
 import type { RedisRequest } from '../../../api/redis/request.ts';
-import { supports } from '../../../common/releases.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import { namedKeys, polledKeys } from '../../../state/redis/table.ts';
 import type { WriteOp } from '../requests.ts';
@@ -8,7 +7,7 @@ import type { Waiters } from './waiters.ts';
 /** A poll with more arguments goes through the log, so that looking up its keys twice delays no other client. */
 const ARGUMENTS_MAX = 256;
 
-type Machine = Pick<KvStateMachine, 'redis' | 'prefetch' | 'quotas' | 'release' | 'settings'>;
+type Machine = Pick<KvStateMachine, 'redis' | 'prefetch' | 'settings'>;
 
 /** The first attempt of a blocking command, while it waits for its read barrier. */
 interface BlockingPoll {
@@ -40,19 +39,13 @@ export class Polls {
 
   /** True if the request is a poll that would change nothing in the local state, and would not start to wait ahead of an earlier one. */
   findsNothing(request: RedisRequest, mayBlock: boolean): boolean {
-    const { redis } = this.#machine;
-    const keys = this.#cheapKeysOf(request);
+    const { redis, prefetch } = this.#machine;
+    // While reads miss the page cache, a lookup could block the event loop. The log prefetches its keys.
+    if (prefetch?.isActive === true || this.#isDamaged()) return false;
+    const keys = (request.commands[0]?.length ?? 0) > ARGUMENTS_MAX ? null : polledKeys(request);
     const isQuiet = (key: string): boolean =>
       !(mayBlock && this.#logged.has(key)) && !this.#waiters.isMovingTo(key);
     return keys?.every((key) => !redis.has(key) && isQuiet(key)) === true;
-  }
-
-  /** Guesses that a blocking poll will not wait, so that the commands behind it can be chained to it (`RedisRequest.isChained`). */
-  expectsElement(request: RedisRequest): boolean {
-    const { redis, quotas, release } = this.#machine;
-    // After a wrong guess, the chained commands would use their rate quotas twice.
-    if (!supports(release, 'chainedRequests') || quotas.limitsRates) return false;
-    return this.#cheapKeysOf(request)?.some((key) => redis.has(key)) === true;
   }
 
   /** Counts a blocking command that is submitted to the log (1), or has its result (-1). */
@@ -87,13 +80,6 @@ export class Polls {
           poll.moveToLog();
         }
     }
-  }
-
-  /** The keys of a poll, or null if they must not be looked up here. */
-  #cheapKeysOf(request: RedisRequest): string[] | null {
-    // While reads miss the page cache, a lookup could block the event loop. The log prefetches its keys.
-    if (this.#machine.prefetch?.isActive === true || this.#isDamaged()) return null;
-    return (request.commands[0]?.length ?? 0) > ARGUMENTS_MAX ? null : polledKeys(request);
   }
 
   #remove(poll: BlockingPoll): void {

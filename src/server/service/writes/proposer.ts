@@ -50,21 +50,13 @@ export class Proposer {
     const { quotas, redis } = this.#parts.machine;
     const origin = this.#parts.originOf(principal);
     // Clients of other protocols encode their own requests, and must not pose as a Redis client.
-    const isRedisClient = principal.protocol === 'redis';
+    const hasTags = principal.protocol === 'redis';
     return ops.map((op) => {
       if (op.op !== 'redis' || op.request === null) return op;
-      const { database, resp, commands, watched, tag, isChained } = op.request;
+      const { database, resp, commands, watched, tag } = op.request;
       // Rate quotas need to learn which keys a script uses.
       if (quotas.limitsRates && usesScripts(op.request)) redis.reportAccesses();
-      const request = {
-        database,
-        resp,
-        commands,
-        watched,
-        origin,
-        tag: isRedisClient ? tag : undefined,
-        isChained: isRedisClient && isChained,
-      };
+      const request = { database, resp, commands, watched, origin, tag: hasTags ? tag : undefined };
       return { op: 'redis', request };
     });
   }
