@@ -3,8 +3,9 @@ import { ByteMap, type Layered } from './byte-map.ts';
 
 /** A larger value would evict too many others. */
 const VALUE_SHARE_MAX = 1 / 16;
-/** The cache remembers one miss for each this many bytes of its limit. */
+/** The cache remembers one miss for each this many bytes of its limit, up to a maximum. */
 const BYTES_PER_MISS = 2 * 1024;
+const MISSES_MAX = 64 * 1024;
 
 /** A cache of bytes outside the JavaScript heap. It evicts its oldest entries first. */
 export class ByteCache {
@@ -46,7 +47,9 @@ export class ByteCache {
   /** Notes a miss, and returns true if the key has recently missed before. Caching only such keys spares the copies of those that are read once. */
   missesAgain(hash: number): boolean {
     if (this.#bytesMax === 0) return false;
-    const missed = (this.#missed ??= new Int32Array(Math.ceil(this.#bytesMax / BYTES_PER_MISS)));
+    const missed = (this.#missed ??= new Int32Array(
+      Math.min(Math.ceil(this.#bytesMax / BYTES_PER_MISS), MISSES_MAX),
+    ));
     const slot = (hash >>> 0) % missed.length;
     const isRepeated = missed[slot] === hash;
     missed[slot] = hash;
