@@ -21,7 +21,7 @@ export function upgradedFromRelease1(keyCount: number): MemoryStorage {
   for (let i = 0; i < keyCount; i++) {
     const record = recordOfRelease1(i + 1, `value ${i}`, i);
     storage.put(recordKey(`key ${i}`), record);
-    hash.replaceRecord(`key ${i}`, undefined, record);
+    hash.replaceRecord(recordKey(`key ${i}`), undefined, record);
   }
   saveHeader(storage, {
     ...loadHeader(storage),
