@@ -39,6 +39,8 @@ export class DataCommands implements Submitter {
   readonly #reads: RedisReads;
   /** The version of the store when the current group was submitted. */
   #submittedAt = 0;
+  /** The number of its commands that were submitted. The others wait for these to complete. */
+  #submittedCount = 0;
   /** True if blocked clients follow the current group in its batch. They get their results first. */
   #isFollowed = false;
   #blocked: BlockedCommand | null = null;
@@ -90,6 +92,7 @@ export class DataCommands implements Submitter {
     }
     if (ops.length === 0) return this.#driver.end();
     this.#submittedAt = setup.service.store.version;
+    this.#submittedCount = ops.length;
     const isImmediate = mayAnswer && !writes && pipeline.lastRequest?.mayBlock !== true;
     const view = isImmediate ? setup.service.readAtOnce(this.#client.principal) : null;
     if (view !== null) return this.#read(view);
@@ -145,7 +148,7 @@ export class DataCommands implements Submitter {
 
   readonly #onWritten = (outcome: WriteOutcome): void => {
     this.#pipeline.isBusy = false;
-    for (let at = 0; ; at++) {
+    for (let at = 0, count = this.#submittedCount; at < count; at++) {
       const step = this.#pipeline.skipToRequest();
       if (step === null) break;
       const result = outcome.ok ? (outcome.refusals?.get(at) ?? outcome.results[at]) : outcome.error;
@@ -235,7 +238,7 @@ export class DataCommands implements Submitter {
     }
   }
 
-  /** This is not part of `#answerReads`, whose other closures would then keep the reply in memory while the connection waits for its turn. */
+  /** Answers a read once the log has stored the scripts and cursors that its reply refers to. */
   #finishRead(step: DataRequest, { encoded, blocked, scripts }: ReturnType<ReadView['redis']>): void {
     if (scripts === null) return this.#finish(step, encoded, blocked);
     this.#pipeline.isBusy = true;

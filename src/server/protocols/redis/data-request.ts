@@ -6,6 +6,10 @@ import type { ResultOrTask } from './redis-client.ts';
 
 type Tracking = KvService['redis']['tracking'];
 
+/** True if a blocking command waits when it finds nothing. XREAD and XREADGROUP do that only with BLOCK. */
+export const waitsIfEmpty = ({ blocking }: Command, args: readonly string[]): boolean =>
+  blocking?.type !== 'stream' || args.some((arg) => /^block$/i.test(arg));
+
 /** A command or MULTI block that the state machine executes. */
 export class DataRequest {
   request: RedisRequest;
@@ -43,13 +47,8 @@ export class DataRequest {
     return this.mayBlock || this.prepare !== null || this.finish !== null;
   }
 
-  /** True if the command waits when it finds nothing. XREAD and XREADGROUP do that only with BLOCK. */
   get wouldWait(): boolean {
-    if (!this.mayBlock) return false;
-    return (
-      this.blocker?.blocking?.type !== 'stream' ||
-      this.request.commands[0]?.some((arg) => /^block$/i.test(arg)) === true
-    );
+    return this.blocker !== null && waitsIfEmpty(this.blocker, this.request.commands[0] ?? []);
   }
 
   /**

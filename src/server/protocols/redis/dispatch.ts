@@ -30,7 +30,7 @@ import {
   refuseEarlyClient,
   usesData,
 } from './data-gate.ts';
-import { DataRequest } from './data-request.ts';
+import { DataRequest, waitsIfEmpty } from './data-request.ts';
 import { EagerStep } from './eager-step.ts';
 import { ownDenial, withOwnName } from './acl/own-rules.ts';
 import type { PortMode } from './cluster-view.ts';
@@ -310,9 +310,8 @@ function planData(client: RedisClient, command: Command, args: Args): Step {
   const excess = isRead && !command.isScripting ? null : logExcess(client, request, bytes);
   if (excess !== null) return excess;
   const step = new DataRequest(request, bytes, isRead);
-  if (command.blocking !== undefined) step.blocker = command;
-  // XREAD without BLOCK is an ordinary read, which later commands can follow in its group.
-  if (isRead && !step.wouldWait) step.blocker = null;
+  // XREAD without BLOCK is an ordinary read. XREADGROUP takes entries even then, so it must not overtake blocked consumers.
+  if (command.blocking !== undefined && (!isRead || waitsIfEmpty(command, args))) step.blocker = command;
   step.isPoll = command.flags.has('poll');
   if (hasCursors(command, args)) resolveCursors(client, step);
   if (!command.flags.has('cursor')) return step;

@@ -6,6 +6,7 @@ import { RedisExecutor } from '../../../state/redis/executor.ts';
 import { Stream } from '../../../state/redis/stream.ts';
 import { DataCommands } from './data-commands.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
+import { useCheapPasswords } from '#test/support/common/cheap-passwords.js';
 import {
   CLOSED,
   redisStage,
@@ -278,6 +279,22 @@ test('pipelined XREADs share a read barrier unless they may wait', async (t) => 
     for (let left = 3; left > 0; left--) assert.match(await redis.next(), /1-0/);
     assert.equal(groups.mock.callCount(), expected, option);
   }
+});
+
+test('the denial of a push does not fail the pop that waits for its result', async (t) => {
+  useCheapPasswords(t);
+  const { cluster, open } = await redisStage(t);
+  const db = await cluster.client();
+  await db.access.setRole('careful', { deny: ['rpush'] });
+  await db.access.setUser('ada', { password: 'secret', roles: ['admin'] });
+  await db.access.setUser('app', { password: 'secret', roles: ['admin', 'careful'] });
+  await (await cluster.client({ user: 'ada', password: 'secret' })).access.enable();
+  const [worker, waiter, other] = [await open(), await open(), await open()];
+  await worker.expect(['AUTH app secret', '+OK']);
+  await other.expect(['AUTH ada secret', '+OK']);
+  waiter.send('AUTH ada secret', 'BLPOP q 0');
+  await other.until('INFO clients', /blocked_clients:1 /);
+  await worker.expect(['RPUSH q a', /^-NOPERM /], ['BLPOP q 0.001', '*-1']);
 });
 
 test('messages and counts cover all servers', async (t) => {
