@@ -58,11 +58,6 @@ const BUDGET_FILES = 4;
 const BUDGET_PER_WRITTEN = 3;
 /** Each step of collection grows with the values that have arrived since the last one, so that it ends under any load. */
 const STEP_PER_WRITTEN = 4;
-/**
- * Up to this many deleted keys stay pending. A key that is created again then keeps its position, so that the same
- * commands and checkpoints give the same value files as in release 6.
- */
-const DELETED_PENDING_MAX = 64;
 
 /** Reads that return a `StandIn` instead of reading a file. Records are read this way. */
 export type LazyValues = Pick<ValueStorage, 'lazyGet' | 'lazyRange'>;
@@ -170,7 +165,7 @@ export class ValueStorage implements StateStorage {
     this.beforeWrite?.(key, null);
     if (this.#mayRefer(key)) this.#replaceReference(key, null);
     // A key that is created and deleted between two checkpoints leaves nothing in the storage below, so no limit would count it.
-    if (this.#pending.size > DELETED_PENDING_MAX) this.#pending.delete(key);
+    this.#pending.delete(key);
     this.#storage.delete(key);
   }
 

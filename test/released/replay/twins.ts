@@ -6,7 +6,11 @@ import { SpoilingStorage, type Opened } from '../../support/state/kv.ts';
 import type { KvStateMachine } from '#dist/state/machine/machine.js';
 import { namespaces, prefixRange } from '#dist/state/format/namespaces.js';
 import type { Op } from '#dist/api/ops.js';
-import type { KvOptions } from '#dist/state/options.js';
+import type { Share } from '#dist/state/format/history-shares.js';
+import { defaultKvOptions, type KvOptions } from '#dist/state/options.js';
+import { RetainedValues, type SavedQueue } from '#dist/state/values/retained-values.js';
+import { getSaved, NO_VALUES, withValues } from '#dist/state/values/saved-values.js';
+import { ValueStorage } from '#dist/state/values/value-storage.js';
 import { encodeResults, type Reply } from '#dist/api/replies.js';
 import { decodeResult } from '#dist/api/transaction-codec.js';
 import { moduleOf } from '../../support/built-module.ts';
@@ -27,8 +31,27 @@ export async function loadReleased(release: number, build: string): Promise<Rele
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
+/** The value files, their metadata, and the history's references to them. Each server places its values independently (ADR 34). */
+const PLACEMENT = /^(hvalues-|vvalues$|v(redisR|r)etained\/)/;
+
 const entriesOf = ({ storage }: Opened, range: { start: string; end: string }): string[] =>
-  [...storage.range(range)].map(([key, value]) => `${JSON.stringify(key)} ${hex(value)}`);
+  [...withValues(storage).range(range)]
+    .filter(([key]) => !PLACEMENT.test(key))
+    .map(([key, value]) => `${JSON.stringify(key)} ${hex(value)}`);
+
+/** The values in files that the history refers to. The machine must be saved. */
+function retainedBy({ storage }: Opened): string[] {
+  const values = new ValueStorage(storage, defaultKvOptions);
+  values.open();
+  values.check();
+  const { retained, redisRetained = NO_VALUES.retained } = getSaved(storage);
+  const listed = (share: Share, queue: SavedQueue): string[] =>
+    Array.from(
+      new RetainedValues(storage, share, queue).all(),
+      ({ id, position }) => `${share} ${id} ${position} ${hex(values.recall(id, null, share))}`,
+    );
+  return [...listed('main', retained), ...listed('redis', redisRetained)];
+}
 
 /** Leaves out the victims of eviction, which the leader chooses from what it has seen, and writes to the log. */
 const deadlineOf = ({ machine }: Opened, stampMs: number): object => ({
@@ -77,6 +100,7 @@ export class Twins {
   save(): void {
     for (const { machine } of [this.#old, this.#today]) machine.save();
     this.#compare({ start: '\0', end: '\xff' });
+    assert.deepEqual(retainedBy(this.#today), retainedBy(this.#old));
   }
 
   restart(): void {
