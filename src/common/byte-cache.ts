@@ -6,6 +6,8 @@ const VALUE_SHARE_MAX = 1 / 16;
 /** The cache remembers one miss for each this many bytes of its limit, up to a maximum. */
 const BYTES_PER_MISS = 2 * 1024;
 const MISSES_MAX = 64 * 1024;
+/** An entry's share of the hash table, which exceeds the entry itself for a short absent key. */
+const TABLE_BYTES_PER_ENTRY = 32;
 
 /** A cache of bytes outside the JavaScript heap. It evicts its oldest entries first. */
 export class ByteCache {
@@ -19,7 +21,7 @@ export class ByteCache {
   }
 
   get bytes(): number {
-    return this.#entries.usedBytes;
+    return this.#entries.usedBytes + TABLE_BYTES_PER_ENTRY * this.#entries.size;
   }
 
   /** Returns a view that never changes. */
@@ -40,7 +42,7 @@ export class ByteCache {
     // Free replaced entries, or a few frequently changed keys would fill the cache with their old values.
     entries.tidy();
     let hasEvicted = false;
-    while (entries.usedBytes > this.#bytesMax && entries.retireOldest(false)) hasEvicted = true;
+    while (this.bytes > this.#bytesMax && entries.retireOldest(false)) hasEvicted = true;
     return hasEvicted;
   }
 

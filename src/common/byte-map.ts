@@ -316,6 +316,7 @@ export class ByteMap {
   }
 
   #append(key: string, hash: number, value: Layered): number {
+    assert(key.length < REPLACED, "a key's length fits below the flags");
     const bytes = entryBytes(key.length, value === null ? DELETED : value.length);
     const chunkIndex = this.#reserve(bytes);
     const chunk = this.#chunks[chunkIndex] as Chunk;

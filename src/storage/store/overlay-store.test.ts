@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AssertionError } from '../../base/assert.ts';
+import { KEY_BYTES_MAX } from './keys.ts';
 import { diskFull } from '#test/support/storage/store/fake-backend.js';
 import { largeCase } from '#test/support/full.js';
 import { makeStore } from '#test/support/storage/store/overlay-store.js';
@@ -243,6 +244,14 @@ test('a key that is absent, or only read for an update, is read from the backend
     for (let read = 0; read < 5; read++) assert.equal(text(store.get(key, true)), value);
     assert.equal(backend.gets - gets, 2);
   }
+});
+
+test('a key that is too long to be stored is absent, and never enters the cache', () => {
+  const { store } = makeStore();
+  const before = store.cachedBytes;
+  for (const length of [KEY_BYTES_MAX + 1, 2 ** 16, 70_000, 2 ** 17 + 5])
+    for (let read = 0; read < 3; read++) assert.equal(store.get('k'.repeat(length)), undefined);
+  assert.equal(store.cachedBytes, before);
 });
 
 test('a key that is cached as absent is found once it is written, by small and large checkpoints', () => {

@@ -18,7 +18,7 @@ import { Gaps } from '../../base/gaps.ts';
 import { keyOf, valueOf, type Entry, type Layered } from '../../common/byte-map.ts';
 import { Generation } from './generation.ts';
 import { hashKey } from '../../base/key-hash.ts';
-import { assertKey } from './keys.ts';
+import { assertKey, KEY_BYTES_MAX } from './keys.ts';
 import { mergeLayers, type Layer } from '../../base/merge-layers.ts';
 import { ReadCache } from './read-cache.ts';
 import { SnapshotInstall } from './snapshot-install.ts';
@@ -225,6 +225,8 @@ export class OverlayStore implements Store {
 
   get(key: StateKey, forUpdate = false): Uint8Array | undefined {
     this.onAccess();
+    // A client's key can be looked up before its length is checked.
+    if (key.length > KEY_BYTES_MAX) return undefined;
     const hash = hashKey(key);
     const active = this.#active.get(key, hash, forUpdate);
     if (active !== undefined) return active ?? undefined;
