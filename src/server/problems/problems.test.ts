@@ -47,6 +47,7 @@ import {
 /** A cluster, the problem that it has, and the codes of the other problems that it must also have. */
 type Case = readonly [Observation, RegExp, ...ProblemCode[]];
 
+const unelected = { ...migrating, ...leaderless };
 const redisPassword = { isRefused: true, reason: 'redis-password', user: 'web' };
 
 const CASES: Record<ProblemCode, readonly Case[]> = {
@@ -189,7 +190,7 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   ],
   'server-waiting': [
     [
-      cluster({ ...migrating, ...leaderless }, 'down', 'down'),
+      cluster(unelected, 'down', 'down'),
       /=> .* a majority migrates/,
       'no-quorum',
       'server-down',
@@ -197,9 +198,14 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     ],
     [cluster(migrating), /^critical \[0\] .* index 5 of 9 => wait, and restart no server/],
     [
-      cluster({ ...migrating, ...leaderless }, { ...migrating, ...leaderless }, 'silent'),
+      cluster(unelected, unelected, 'silent'),
       /=> wait/,
       ...(['no-leader', 'server-waiting', 'server-down'] as const),
+    ],
+    [
+      assigned([0, 1, 2], unelected, 'down', 'down', unelected, unelected),
+      /=> .* a majority migrates/,
+      ...(['no-quorum', 'server-waiting', 'server-waiting', 'server-down', 'server-down'] as const),
     ],
     [cluster({}, migrating), /^warning \[1\] .* => wait/],
     [

@@ -118,7 +118,7 @@ export class ClusterRelease {
       machine.load();
       logger.info(
         { release: this.current },
-        'migrated the data of an earlier version: ready to serve clients',
+        'migrated the data of an earlier version: serving clients once the leader has too',
       );
     }
   }

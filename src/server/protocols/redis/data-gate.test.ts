@@ -11,6 +11,7 @@ test('a client that connects before the users have arrived gets one LOADING for 
   await early.expect(['AUTH secret', LOADING], ['SELECT 1', LOADING], ['SET k v', LOADING]);
   await early.expect([['SET', 'k', 'v'.repeat(200_000)], LOADING], ['PING', LOADING]);
   waiting.restore();
-  for (const redis of [early, silent]) await redis.expect(['SET k v', LOADING], ['PING', CLOSED]);
+  for (const redis of [early, silent])
+    await redis.expect(['SET k v', /^-LOADING .* connect again/], ['PING', CLOSED]);
   await (await open()).expect(['GET k', '$-1']);
 });

@@ -11,6 +11,8 @@ import { error } from './wire/resp-replies.ts';
 
 export const NO_REPLICAS = error('NOREPLICAS Not enough good replicas to write.');
 
+const OPENED_EARLY = 'LOADING this connection was opened before kvraft had its data: connect again';
+
 const PORT_COMMANDS = /^(exec|watch|sync|[ps]?subscribe|pubsub\|.*)$/;
 
 export const usesData = (command: Command | PortCommand): boolean =>
@@ -47,7 +49,7 @@ export function refuseEarlyClient(client: RedisClient): RedisError {
   client.isQuitting = !client.awaitsCluster;
   return client.setup.service.gate.areUsersUnknown
     ? loginError(client.principal.refusal)
-    : error(LOADING_CLUSTER);
+    : error(client.isQuitting ? OPENED_EARLY : LOADING_CLUSTER);
 }
 
 /** The error for all commands that use data, or null. */

@@ -217,12 +217,14 @@ const WAITING_STEPS: readonly (readonly [RegExp, string])[] = [
   [/^to be stopped/, 'stop its process, and update the configuration'],
 ];
 
-function migrationFinding({ waiting }: Status, { leader, servers, running }: Facts<Status>) {
+function migrationFinding({ waiting }: Status, facts: Facts<Status>) {
+  const { engine, leader, servers, running } = facts;
+  const needsServers = engine === 'raft' ? lacksQuorum(facts) : running.length < majorityOf(servers.length);
   return {
     severity: leader === undefined || isMigrating(leader) ? 'critical' : 'warning',
     summary: `is waiting: ${waiting}`,
     nextStep:
-      leader === undefined && running.length < majorityOf(servers.length)
+      leader === undefined && needsServers
         ? 'start the servers that are down with this version: a majority migrates the data by itself'
         : 'wait, and restart no server: it serves clients as soon as the migration has finished',
   } as const;
