@@ -103,9 +103,10 @@ export class Twins {
     assert.deepEqual(retainedBy(this.#today), retainedBy(this.#old));
   }
 
+  /** The released build continues on a copy of today's storage, as after a rollback. */
   restart(): void {
     this.save();
-    this.#old = this.#released.open(this.#options, this.#old.storage);
+    this.#old = this.#released.open(this.#options, this.#today.storage.copy());
     this.#today = today.open(this.#options, this.#today.storage);
     assert.equal(this.machine.nextDeadlineMs(), this.#old.machine.nextDeadlineMs());
   }
