@@ -3,7 +3,7 @@ import { DEFAULT_DATABASES, redisKeyOf, type RedisKey } from '../../api/collecti
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import type { HeldState, SavedState } from '../../storage/store/store.ts';
 import { savedOffsets } from '../cluster/clock.ts';
-import { collectionType, isPagedString, rawValue } from '../format/records.ts';
+import { keyOfRecord, collectionType, isPagedString, rawValue } from '../format/records.ts';
 import { StateHash } from '../format/state-hash.ts';
 import { PageStore, type PageStorage } from '../pages/pages.ts';
 import { joinPages } from '../pages/string-pages.ts';
@@ -44,7 +44,7 @@ export class HeldKeys {
       if (++count % STEP_RECORDS_MAX === 0) yield null;
       if (typeof live === 'number') continue;
       const { key, record, endMs } = live;
-      const redisKey = redisKeyOf(key.slice(1), this.#databases);
+      const redisKey = redisKeyOf(keyOfRecord(key), this.#databases);
       if (redisKey !== null) yield { key, record, endMs, database: redisKey.database, name: redisKey.name };
     }
   }

@@ -3,6 +3,7 @@ import type { SavedState, StateKey } from '../../storage/store/store.ts';
 import { savedOffsets } from '../cluster/clock.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import {
+  keyOfRecord,
   fieldDeadlinesOf,
   inLogTime,
   recordExpiresAtMs,
@@ -33,7 +34,8 @@ export function* liveRecords(
   const tombstones = savedTombstones(state);
   const offsets = savedOffsets(state);
   for (const [key, record] of state.range(prefixRange(namespaces.record + prefix))) {
-    const isDeleted = recordVersion(record) < flushedThrough || isHiddenBy(tombstones, key.slice(1), record);
+    const isDeleted =
+      recordVersion(record) < flushedThrough || isHiddenBy(tombstones, keyOfRecord(key), record);
     const endMs = isDeleted
       ? -Infinity
       : Math.min(recordExpiresAtMs(record, offsets) || Infinity, leaseEndMs(state, recordLease(record)));

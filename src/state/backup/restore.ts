@@ -20,6 +20,7 @@ import type { Leases } from '../leases/leases.ts';
 import { namespaces } from '../format/namespaces.ts';
 import { MetadataEntry, readMetadata } from '../format/metadata.ts';
 import {
+  keyOfRecord,
   changeRecord,
   collectionId,
   collectionType,
@@ -396,7 +397,8 @@ export class Restore {
     for (const [key, value] of entries) {
       collection = key.startsWith(namespaces.page) ? collectionOfPage(key) : undefined;
       if (collection !== undefined) this.#pages(collection).replace(key, value);
-      else if (key.startsWith(namespaces.record)) this.#restoreRecord(key.slice(1), value, state, stampMs);
+      else if (key.startsWith(namespaces.record))
+        this.#restoreRecord(keyOfRecord(key), value, state, stampMs);
       else if (key.startsWith(LIBRARY_ROWS)) libraries.push(decodeLibrary(key, value) as Library);
       else if (key === SETTINGS_KEY)
         access = JSON.parse(Buffer.from(value).toString('utf8')) as AccessSettings;

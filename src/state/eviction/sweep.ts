@@ -13,7 +13,7 @@ import { parseExpiryKey } from '../format/expiry.ts';
 import { EXPIRY_NAMESPACES } from '../keys/key-expiry.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { isEvictable, sizeOf, type EvictingQuota } from '../keys/quotas.ts';
-import { recordExpiresAtMs, recordKey, recordVersion } from '../format/records.ts';
+import { keyOfRecord, recordExpiresAtMs, recordKey, recordVersion } from '../format/records.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { removedBytes } from '../pages/pages.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
@@ -187,7 +187,7 @@ const rangesOf = ({ prefix }: EvictingQuota, isSparse: boolean): readonly RangeO
   isSparse ? EXPIRY_RANGES : [recordRange(prefix)];
 
 const keyOf = (storageKey: StateKey, isSparse: boolean): string =>
-  isSparse ? parseExpiryKey(storageKey).key : storageKey.slice(1);
+  isSparse ? parseExpiryKey(storageKey).key : keyOfRecord(storageKey);
 
 function recordRange(prefix: string): RangeOptions {
   const end = prefixEnd(prefix);

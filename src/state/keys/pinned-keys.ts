@@ -7,7 +7,7 @@ import { namespaces } from '../format/namespaces.ts';
 import type { HiddenRanges, ScannedKey } from './hidden-ranges.ts';
 import type { RangePage, RangeQuery } from './range.ts';
 import { takePage } from './range.ts';
-import { decodeRecord, isPagedString, recordKey, unpaged } from '../format/records.ts';
+import { keyOfRecord, decodeRecord, isPagedString, recordKey, unpaged } from '../format/records.ts';
 import type { RecordView } from '../format/records.ts';
 import { StandIn, wholeOf } from '../format/stand-in.ts';
 import type { LazyValues } from '../values/value-storage.ts';
@@ -153,7 +153,7 @@ export class PinnedKeys {
       pins.length === 0
         ? stored
         : mergeLayers([...pins.map(({ kept }) => kept.range(options)), stored], reverse);
-    for (const entry of entries) yield [entry[0].slice(1), entry[1]?.byteLength === 0 ? null : entry[1]];
+    for (const entry of entries) yield [keyOfRecord(entry[0]), entry[1]?.byteLength === 0 ? null : entry[1]];
     return undefined;
   }
 }

@@ -1,7 +1,7 @@
 import type { StateStorage } from '../../storage/store/store.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
-import { changeRecord, hasHistory, recordKey } from '../format/records.ts';
+import { keyOfRecord, changeRecord, hasHistory, recordKey } from '../format/records.ts';
 import type { StateHash } from '../format/state-hash.ts';
 
 /** The progress of migrating records to the current format. */
@@ -61,7 +61,7 @@ export class Migration {
       start: recordKey(this.#state.cursor),
     })) {
       if (records >= purgedRecordsMax || bytes >= purgedBytesMax) {
-        next = storageKey.slice(1);
+        next = keyOfRecord(storageKey);
         break;
       }
       records++;

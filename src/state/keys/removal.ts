@@ -4,7 +4,7 @@ import type { Leases } from '../leases/leases.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import type { RangeTombstone } from './range-tombstones.ts';
-import { isExpiredAt, recordKey, recordLease, recordVersion } from '../format/records.ts';
+import { keyOfRecord, isExpiredAt, recordKey, recordLease, recordVersion } from '../format/records.ts';
 import { removedBytes } from '../pages/pages.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 
@@ -241,12 +241,12 @@ export class Removal {
     for (const [storageKey, record] of this.#storage.lazyRange({ start, end })) {
       if (isUsedUp(budget)) {
         end = storageKey;
-        cursor = storageKey.slice(1);
+        cursor = keyOfRecord(storageKey);
         break;
       }
       budget.keys--;
       budget.bytes -= removedBytes(record);
-      if (isHidden(record)) hidden.push([storageKey.slice(1), record]);
+      if (isHidden(record)) hidden.push([keyOfRecord(storageKey), record]);
     }
     for (const [key, record] of hidden) this.#keys.removeGone(key, record);
     // Scan again, so that the storage records the range as a gap (`Gaps`). After another flush, the purge restarts

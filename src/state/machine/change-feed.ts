@@ -9,6 +9,7 @@ import type { StateKey } from '../../storage/store/store.ts';
 import { parseSortableNumber } from '../format/binary.ts';
 import type { TimeOffsets } from '../format/records.ts';
 import { leaseMemberKey } from '../leases/leases.ts';
+import { keyOfRecord } from '../format/records.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { FieldClock } from '../redis/expiring-hash.ts';
 import type { Parts } from './parts.ts';
@@ -49,7 +50,7 @@ export class ChangeFeed {
       if (namespace === namespaces.page) listener.beforePageWrite(key, value);
       else if (namespace === namespaces.lease) this.#leases.add(parseSortableNumber(key, 1));
       else if (namespace === namespaces.record && key.startsWith(prefix, 1))
-        listener.beforeRecordWrite(key.slice(1), value);
+        listener.beforeRecordWrite(keyOfRecord(key), value);
     };
   }
 

@@ -1,6 +1,12 @@
 import type { StateKey } from '../../storage/store/store.ts';
 import { ANY_KEY, NO_KEY, type Change } from '../format/change-event.ts';
-import { decodeRecord, decodeWithHistory, pagedBytes, type RecordView } from '../format/records.ts';
+import {
+  keyOfRecord,
+  decodeRecord,
+  decodeWithHistory,
+  pagedBytes,
+  type RecordView,
+} from '../format/records.ts';
 import type { KeyRange } from '../../api/transaction.ts';
 import { changeTypeOf, entryType, isAnnounced, takesVersion } from '../format/entry-log.ts';
 import type { History } from '../history/history.ts';
@@ -52,7 +58,7 @@ export function readChanges(parts: HistoryParts, query: ChangesQuery): Change[] 
     bytes += storageKey.length + (omitsNew || record === undefined ? 0 : record.length + pagedBytes(record));
     if (withPrevious && !omitsPrevious) bytes += before.length + (storageKey === '' ? 0 : pagedBytes(before));
     if (events.length > 0 && bytes > bytesMax) break;
-    const key = storageKey.slice(1);
+    const key = keyOfRecord(storageKey);
     const type = changeTypeOf(entry);
     const transaction = Math.max(version, grouped);
     if (entry === entryType.announcement)
@@ -119,7 +125,9 @@ export function changedKeys(history: History, from: number, limit: number): stri
     const { type, key } = entry;
     bytesLeft -= key.length + (entry.retainedBytes === undefined ? entry.value.length : 0);
     if (!takesVersion(type)) continue;
-    keys.push(type !== entryType.announcement ? key.slice(1) : entry.value.length === 0 ? NO_KEY : ANY_KEY);
+    keys.push(
+      type !== entryType.announcement ? keyOfRecord(key) : entry.value.length === 0 ? NO_KEY : ANY_KEY,
+    );
     if (keys.length >= limit || bytesLeft <= 0) break;
   }
   return keys;

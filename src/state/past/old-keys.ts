@@ -6,7 +6,14 @@ import { decodeLease, leaseEndOf, leaseKey, type Leases } from '../leases/leases
 import { namespaces } from '../format/namespaces.ts';
 import { type RangePage, type RangeQuery, takePage } from '../keys/range.ts';
 import { isHiddenBy, type RangeTombstone, type RangeTombstones } from '../keys/range-tombstones.ts';
-import { isExpiredAt, recordKey, recordLease, recordVersion, type TimeOffsets } from '../format/records.ts';
+import {
+  keyOfRecord,
+  isExpiredAt,
+  recordKey,
+  recordLease,
+  recordVersion,
+  type TimeOffsets,
+} from '../format/records.ts';
 import type { History } from '../history/history.ts';
 import type { Moment } from '../history/moment.ts';
 import { scopeOf } from '../format/history-shares.ts';
@@ -106,7 +113,7 @@ export class OldKeys {
     const layers = [...history.removed(start, end, reverse, this.#moment, scopeOf([query])), today];
     for (const [storageKey, record] of mergeLayers(layers, reverse)) {
       const isOld = record !== null && record.length > 0 && recordVersion(record) <= this.#moment.version;
-      yield [storageKey.slice(1), isOld ? record : (this.stored(storageKey) ?? null)];
+      yield [keyOfRecord(storageKey), isOld ? record : (this.stored(storageKey) ?? null)];
     }
     return undefined;
   }

@@ -12,6 +12,7 @@ import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { defaultKvOptions } from '../options.ts';
 import { Quotas } from '../keys/quotas.ts';
 import {
+  keyOfRecord,
   checkRecord,
   collectionId,
   hasHistory,
@@ -88,7 +89,7 @@ function addRecords(
   let leased = 0;
   const collections = new Map<number, readonly number[] | null>();
   for (const [storageKey, record] of storage.range(prefixRange(namespaces.record))) {
-    const key = storageKey.slice(1);
+    const key = keyOfRecord(storageKey);
     checkRecord(key, record);
     if (isPagedString(record)) joinPages(record, (page) => storage.get(page));
     hash.replaceRecord(storageKey, undefined, record);
