@@ -55,7 +55,7 @@ export interface KvOptions {
   /** The memory that this server reports for one request, or 0 to report none. This may differ between servers. */
   readonly requestMemoryBytes: number;
   /** The memory that committed pages of collections can take in their cache (`pages/page-cache.ts`). This may differ between servers. */
-  readonly unwrittenPageBytesMax: number;
+  readonly pageCacheBytesMax: number;
   /** The memory for values in files that are read repeatedly (`values/recent-values.ts`). This may differ between servers. */
   readonly recentValueBytesMax: number;
   /** Stored values of at least this size go to value files, which grow to at least this size. Both may differ between servers. */
@@ -90,7 +90,7 @@ export const defaultKvOptions: KvOptions = {
   evictionHeadroom: { keys: 16_384, bytes: 16 * 1024 * 1024 },
   workingSetBytes: 96 * 1024 * 1024,
   requestMemoryBytes: 0,
-  unwrittenPageBytesMax: 16 * 1024 * 1024,
+  pageCacheBytesMax: 16 * 1024 * 1024,
   recentValueBytesMax: 32 * 1024 * 1024,
   separatedBytesMin: 1024,
   valueFileBytesMin: 8 * 1024 * 1024,

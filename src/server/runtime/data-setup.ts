@@ -64,7 +64,7 @@ export const dataSetup = ({
       {
         valueBytesMax: limits.valueBytesCeiling,
         requestMemoryBytes: config.memory.requestBytes,
-        unwrittenPageBytesMax: scaled(config.memory, defaultKvOptions.unwrittenPageBytesMax),
+        pageCacheBytesMax: scaled(config.memory, defaultKvOptions.pageCacheBytesMax),
         recentValueBytesMax: scaled(config.memory, defaultKvOptions.recentValueBytesMax),
       },
       config.history,

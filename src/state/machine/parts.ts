@@ -76,7 +76,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const redis = new RedisState(storage, hash, {
     workingSetBytes: () =>
       Math.min(options.workingSetBytes, WORKING_SET_SHARE * settings.values.redisRequestMemoryBytesMax),
-    unwrittenPageBytesMax: options.unwrittenPageBytesMax,
+    pageCacheBytesMax: options.pageCacheBytesMax,
   });
   history.reservedDatabases = () => redis.reservedDatabases;
   const records = new PagedValues(storage, history);

@@ -43,7 +43,7 @@ function drawEdit(prng: Prng, suffixes: readonly string[]): string[] {
 /** Two machines with the same requests. The second reads every page from its storage. */
 class Pair {
   readonly cached = new Redis();
-  readonly plain = new Redis({ unwrittenPageBytesMax: 0 });
+  readonly plain = new Redis({ pageCacheBytesMax: 0 });
 
   constructor() {
     this.send([['SADD', 'one', 'a member'], ...FILLS]);
@@ -135,7 +135,7 @@ test('a leaf that an aborted request has enlarged returns to the memory that the
 });
 
 test('a leaf that is read repeatedly is cached, within the limit', () => {
-  const redis = new Redis({ unwrittenPageBytesMax: 20_000 });
+  const redis = new Redis({ pageCacheBytesMax: 20_000 });
   const { pages } = redis.opened.machine.internals.redis;
   redis.call(...wordsOf('RPUSH l 4000*(#)'));
   redis.flushPages();

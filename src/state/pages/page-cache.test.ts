@@ -69,12 +69,12 @@ function copyInto(target: MemoryStorage, source: MemoryStorage): MemoryStorage {
   return target;
 }
 
-for (const [seed, unwrittenPageBytesMax] of [2 ** 30, 40_000, 2 ** 30].entries()) {
+for (const [seed, pageCacheBytesMax] of [2 ** 30, 40_000, 2 ** 30].entries()) {
   test(`aborted requests, reads, snapshots and restores see the same pages with and without the cache (seed ${seed})`, () => {
     const prng = createPrng(seed);
     const workingSetBytes = seed === 2 ? 32 * 1024 : 2 ** 30;
-    const cached = new Redis({ unwrittenPageBytesMax, workingSetBytes });
-    const plain = new Redis({ unwrittenPageBytesMax: 0, workingSetBytes, hasRedisCaches: false });
+    const cached = new Redis({ pageCacheBytesMax, workingSetBytes });
+    const plain = new Redis({ pageCacheBytesMax: 0, workingSetBytes, hasRedisCaches: false });
     const both = [cached, plain];
     for (const redis of both) redis.call('SADD', 'one', 'member');
     let snapshot: { storage: MemoryStorage; number: number; contents: string[] } | null = null;
@@ -118,7 +118,7 @@ for (const [seed, unwrittenPageBytesMax] of [2 ** 30, 40_000, 2 ** 30].entries()
 }
 
 test('changed pages reach the storage only beyond the limit of the cache', () => {
-  const redis = new Redis({ unwrittenPageBytesMax: 100_000 });
+  const redis = new Redis({ pageCacheBytesMax: 100_000 });
   const storedCount = (): number => [...redis.opened.storage.range(prefixRange(namespaces.page))].length;
   const push = (count: number): unknown => redis.call(...wordsOf(`RPUSH l ${count}*(${'x'.repeat(1_000)})`));
   push(40);

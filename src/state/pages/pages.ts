@@ -102,7 +102,7 @@ export type PageStorage = StateStorage & Partial<Pick<ValueStorage, 'lazyGet' | 
 
 export interface PageOptions {
   readonly workingSetBytes: () => number;
-  readonly unwrittenPageBytesMax: number;
+  readonly pageCacheBytesMax: number;
 }
 
 /** What the history needs to know about pages. */
@@ -116,7 +116,7 @@ export interface PageHistory {
 /** For a saved state, which is only read. */
 const DEFAULT_OPTIONS: PageOptions = {
   workingSetBytes: () => defaultKvOptions.workingSetBytes,
-  unwrittenPageBytesMax: 0,
+  pageCacheBytesMax: 0,
 };
 
 const checksumBytes = /* @__PURE__ */ new Uint8Array(CRC_BYTES);
@@ -137,7 +137,7 @@ export class PageStore {
   discardedCount = 0;
   history: PageHistory | null = null;
   /** The memory that unwritten pages and written leaves can take between batches. With 0, the storage has all pages after each batch. */
-  #unwrittenBytesMax: number;
+  #cacheBytesMax: number;
   /** A lower limit while a checkpoint is being prepared, so that new writes cannot keep `save` from finishing. */
   #savingBytesMax = Infinity;
   #cache = new PageCache();
@@ -148,9 +148,9 @@ export class PageStore {
   constructor(
     storage: PageStorage,
     hash: StateHash,
-    { workingSetBytes, unwrittenPageBytesMax } = DEFAULT_OPTIONS,
+    { workingSetBytes, pageCacheBytesMax } = DEFAULT_OPTIONS,
   ) {
-    this.#unwrittenBytesMax = unwrittenPageBytesMax;
+    this.#cacheBytesMax = pageCacheBytesMax;
     this.#storage = storage;
     this.#hash = hash;
     this.#workingSetBytes = workingSetBytes;
@@ -171,12 +171,12 @@ export class PageStore {
     const node = decodePage(bytes, page);
     if (!canCache || !isTreePage(page)) return node;
     if (node.isLeaf) {
-      const fits = bytes.length <= REUSED_BYTES_MAX && this.#cache.unwrittenBytes < this.#unwrittenBytesMax;
+      const fits = bytes.length <= REUSED_BYTES_MAX && this.#cache.unwrittenBytes < this.#cacheBytesMax;
       if (!fits || node.holdsStrings || ++this.#leafReads % READS_PER_CACHED_LEAF !== 0) return node;
       node.makeLasting();
     }
     this.#cache.add(id, node, readUint32(bytes, 0)).lend();
-    this.#cache.evict(this.#unwrittenBytesMax);
+    this.#cache.evict(this.#cacheBytesMax);
     return node;
   }
 
@@ -216,8 +216,8 @@ export class PageStore {
   /** Stores the pages that exceed the cache. This invalidates all loaded nodes, so call it only between requests. */
   endBatch(): void {
     if (this.#due.length > 0) for (const [id, page] of this.#due.splice(0)) this.#flushPage(id, page);
-    this.#writeDownTo(Math.min(this.#unwrittenBytesMax, this.#savingBytesMax));
-    this.#cache.evict(this.#unwrittenBytesMax);
+    this.#writeDownTo(Math.min(this.#cacheBytesMax, this.#savingBytesMax));
+    this.#cache.evict(this.#cacheBytesMax);
     this.#cache.recycle();
   }
 
@@ -233,7 +233,7 @@ export class PageStore {
 
   /** Stores all committed pages, now and at the end of every later batch. */
   writeThrough(): void {
-    this.#unwrittenBytesMax = 0;
+    this.#cacheBytesMax = 0;
     this.flush();
   }
 
@@ -316,7 +316,7 @@ export class PageStore {
     const key = pageKey(cached.id, cached.page);
     this.#storage.put(key, this.#encodeAndHash(key, cached));
     this.#cache.written(cached);
-    this.#cache.evict(this.#unwrittenBytesMax);
+    this.#cache.evict(this.#cacheBytesMax);
   }
 
   #encodeAndHash(key: StateKey, cached: CachedPage): Uint8Array {

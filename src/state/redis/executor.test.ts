@@ -216,7 +216,7 @@ test('a single SET has the same reply and effect as one in a MULTI block', async
 });
 
 test('a batch stores each page once, even if it deletes other collections in between', (t) => {
-  const redis = new Redis({ unwrittenPageBytesMax: 0 });
+  const redis = new Redis({ pageCacheBytesMax: 0 });
   redis.call('rpush', 'a', ...numbers(200));
   const put = t.mock.method(redis.opened.storage, 'put');
   const commands = numbers(20).flatMap((value) => [

@@ -101,7 +101,7 @@ export class CountedMachine {
   #counts: Counts = { work: 0, reads: 0, writtenBytes: 0 };
 
   constructor(workingSetBytes = defaultKvOptions.workingSetBytes) {
-    this.#redis = new Redis({ workingSetBytes, unwrittenPageBytesMax: 0 });
+    this.#redis = new Redis({ workingSetBytes, pageCacheBytesMax: 0 });
     const { storage } = this.#redis.opened;
     const [get, put, range] = [
       storage.get.bind(storage),
