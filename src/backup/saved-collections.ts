@@ -91,7 +91,7 @@ export class SavedCollections implements Disposable {
   sendTo(record: Uint8Array): Send {
     const context = {
       ...{ state: this.#state, stampMs: this.#head.logTimeMs, valueBytesMax: Infinity },
-      ...{ release: RELEASE, permissions: null, user: '', seed: 0, record: () => record, scan: () => [] },
+      ...{ release: RELEASE, permissions: null, user: '', record: () => record, scan: () => [] },
       ...this.clock,
       mayHaveDeletedIn: () => false,
       redisQuota: () => null,
@@ -99,7 +99,7 @@ export class SavedCollections implements Disposable {
       sharedKeysOf: () => [],
     };
     return async (database, commands) => {
-      const db = new Database({ ...context, work: new Work(() => undefined) }, database, 2);
+      const db = new Database({ ...context, work: new Work(() => undefined) }, { database, resp: 2 }, 0);
       try {
         return commands.map((args) => parseAnswer(encodeReply(run(db, args), 2)));
       } catch (error) {

@@ -20,7 +20,7 @@ export const SLICE_BYTES_MIN = 13;
 export const copyText = (text: string): string => textOf(bytesOf(text));
 
 /** Below this length, a loop copies text faster than a call into Node.js does. */
-const LOOP_CHARS_MAX = 48;
+const LOOP_CHARS_MAX = 24;
 const NUMBER_BYTES_MAX = 8;
 export const SIZE_BYTES = 4;
 const sharedBytes = /* @__PURE__ */ Buffer.allocUnsafeSlow(16 * 1024);

@@ -14,6 +14,7 @@ import { polledKeys, usesScripts } from '../../state/redis/table.ts';
 import { describeRedis, keysReadBy } from '../../state/machine/describe.ts';
 import { onlyKeyOf, rangeOf } from '../../api/transaction.ts';
 import type { Activity } from './activity/activity.ts';
+import type { Context } from '../../state/redis/context.ts';
 import type { RedisAnswer } from '../../state/redis/executor.ts';
 import { channelKey, type TopicKind } from '../../state/redis/pubsub.ts';
 import {
@@ -58,8 +59,7 @@ export type ReadOutcome = ReadView | { readonly ok: false; readonly error: Kvraf
 interface RedisReader {
   /** False if the policy has to decide on each request. */
   readonly isAdmitted: boolean;
-  readonly origin: RequestOrigin;
-  readonly permissions: Principal['enforcedPermissions'];
+  readonly context: Context;
 }
 
 const MAY_READ: AccessRequest = { type: 'any', right: 'read' };
@@ -300,17 +300,22 @@ export class ReadView {
   }
 
   #redisReader(): RedisReader {
-    const { policy, originOf } = this.#source;
+    const { machine, policy, originOf } = this.#source;
     const principal = this.#principal;
     const isAdmitted = policy.admitsAllRedis(principal);
-    return { isAdmitted, origin: originOf(principal), permissions: principal.enforcedPermissions };
+    const context = machine.redis.readContext(
+      originOf(principal),
+      this.stampMs,
+      principal.enforcedPermissions,
+    );
+    return { isAdmitted, context };
   }
 
   /** Diagnostics show only the requests that a client has sent. */
   #redis(request: RedisRequest, stopsIfLong: boolean): RedisAnswer {
     const { machine, policy, gate, clock, activity } = this.#source;
     const principal = this.#principal;
-    const { isAdmitted, origin, permissions } = this.#group ?? this.#redisReader();
+    const { isAdmitted, context } = this.#group ?? this.#redisReader();
     if (this.#admitted?.delete(request) !== true && !isAdmitted)
       this.#admit(
         polledKeys(request) === null
@@ -320,7 +325,7 @@ export class ReadView {
     // Rate quotas need to learn which keys a script uses.
     if (machine.quotas.limitsRates && usesScripts(request)) machine.redis.reportAccesses();
     const beganMs = clock.monotonicMs();
-    const answer = machine.redis.read(request, origin, this.stampMs, permissions, stopsIfLong);
+    const answer = machine.redis.readIn(context, request, stopsIfLong);
     if (stopsIfLong && answer.isLong) return answer;
     activity.read(principal, request, '', beganMs, keysReadBy(request), answer.encoded.length);
     if (answer.accesses !== null) {

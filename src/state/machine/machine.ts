@@ -103,6 +103,8 @@ export class KvStateMachine implements StateMachine<Reply> {
     RedisExecutor,
     | 'read'
     | 'flushes'
+    | 'readContext'
+    | 'readIn'
     | 'has'
     | 'peek'
     | 'scriptOf'

@@ -156,5 +156,8 @@ export class Maintenance {
   }
 }
 
-const earliest = (...deadlines: readonly (number | null)[]): number =>
-  Math.min(...deadlines.map((deadline) => deadline ?? Infinity));
+function earliest(...deadlines: readonly (number | null)[]): number {
+  let earliestMs = Infinity;
+  for (const deadline of deadlines) earliestMs = Math.min(earliestMs, deadline ?? Infinity);
+  return earliestMs;
+}

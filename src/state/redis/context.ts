@@ -28,8 +28,6 @@ export interface Context extends FieldClock {
   /** Null if everything is allowed. */
   readonly permissions: Permissions | null;
   readonly user: string;
-  /** The same on all replicas for a request in the log. */
-  readonly seed: number;
   /** The record of a key that has not expired. */
   record(key: string): Uint8Array | undefined;
   /** The keys in a range that have not expired, in order. See `KeySpace.visibleIn`. */

@@ -20,7 +20,13 @@ import {
   type Reply,
   type RespVersion,
 } from '../../api/redis/reply.ts';
-import { databasePrefix, REDIS_PREFIX, type Blocked, type KeyAccess } from '../../api/redis/request.ts';
+import {
+  databasePrefix,
+  REDIS_PREFIX,
+  type Blocked,
+  type KeyAccess,
+  type RedisRequest,
+} from '../../api/redis/request.ts';
 import { StandIn } from '../format/stand-in.ts';
 import type { RequestCursors } from './cursors/request.ts';
 import { KeyScanner } from './key-scanner.ts';
@@ -81,6 +87,7 @@ export class Database {
   /** True for the writes of a live import, whose keys stay until the source deletes them. */
   isImport = false;
   readonly #known: KnownSlots;
+  readonly #seed: number;
   #flushed: Set<string> | null = null;
   #prng: Prng | undefined;
   /** Null until the request scans or counts keys. */
@@ -92,11 +99,18 @@ export class Database {
   #dropped: Set<Slot> | null = null;
   #accessed: Record<'read' | 'write', Set<string>> | null = null;
 
-  constructor(context: Context, index: number, resp: RespVersion, known = new KnownSlots()) {
+  /** `seed` is the same on all replicas for a request in the log. */
+  constructor(
+    context: Context,
+    { database, resp }: Pick<RedisRequest, 'database' | 'resp'>,
+    seed: number,
+    known = new KnownSlots(),
+  ) {
+    this.#seed = seed;
     this.#known = known;
     this.context = context;
     this.work = context.work;
-    this.index = index;
+    this.index = database;
     this.resp = resp;
     this.accesses = context.state.isAudited ? [] : null;
   }
@@ -121,7 +135,7 @@ export class Database {
   }
 
   get random(): Prng {
-    return (this.#prng ??= createPrng(this.context.seed));
+    return (this.#prng ??= createPrng(this.#seed));
   }
 
   /** Runs `action` with another database selected. */

@@ -198,7 +198,6 @@ export class RedisExecutor {
       valueBytesMax: txn.options.valueBytesMax,
       permissions,
       user: origin.user,
-      seed,
       record: this.#current,
       scan: this.#scanCurrent,
       allowsWrites: this.#allowsWrites,
@@ -209,7 +208,7 @@ export class RedisExecutor {
     };
     const isUnlimited = !liveImport.isActive && isUnlimitedSet(request, context);
     if (isUnlimited && !txn.fitsReply(OK_BYTES.length)) return failed('deferred');
-    const db = new Database(context, request.database, request.resp, known);
+    const db = new Database(context, request, seed, known);
     const outcome = isChanged ? NULL_ARRAY : execute(db, request, liveImport, this.#abort);
     this.spentMs += work.end();
     const admission = outcome instanceof Aborted || isUnlimited ? 'admitted' : changeLimit.admit(db);
@@ -238,36 +237,21 @@ export class RedisExecutor {
   readonly #allowsWrites = (db: Selection): boolean =>
     !this.#parts.txn.alarms.isCorrupt && this.#parts.liveImport.allowsWrites(db);
 
-  /**
-   * Answers a request whose commands are all read-only, or a poll whose keys do not exist, at a log time that a read barrier has
-   * confirmed. With `stopsIfLong`, a long request is abandoned early, and its reply must be discarded.
-   */
-  read(
-    request: RedisRequest,
-    origin: RequestOrigin,
-    stampMs: number,
-    permissions: Permissions | null,
-    stopsIfLong = false,
-  ): RedisAnswer {
-    const { state, clock, txn, keys, liveImport } = this.#parts;
-    const past = request.at === undefined ? null : this.#parts.pastAt(request.at);
-    const work = this.#beginRead(stopsIfLong);
-    work.begin(this.#parts.settings.values, request.commands);
-    const context: Context = {
+  /** What read-only requests of one user run on, at a log time that a read barrier has confirmed. It is valid until the state changes. */
+  readContext(origin: RequestOrigin, stampMs: number, permissions: Permissions | null): Context {
+    const { state, clock, txn, keys } = this.#parts;
+    return {
       state,
-      work,
+      work: this.#readWork,
       stampMs,
       epochMs: clock.epochMs ?? state.epochFor(origin),
       offsets: clock.offsets,
-      // As with keys, the past includes an expired field until the change that removes it.
-      hiddenThroughMs: past === null ? keys.goneThroughMs : -Infinity,
+      hiddenThroughMs: keys.goneThroughMs,
       release: this.#parts.release(),
       valueBytesMax: txn.options.valueBytesMax,
       permissions,
       user: origin.user,
-      seed: stampMs + 65_599 * ++this.#reads,
-      record: past?.record ?? this.#visible,
-      removedPage: past?.removedPage,
+      record: this.#visible,
       scan: this.#scanVisible,
       isLocal: true,
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
@@ -275,7 +259,30 @@ export class RedisExecutor {
       evictionOf: this.#evictionOf,
       sharedKeysOf: this.#sharedKeysOf,
     };
-    const db = new Database(context, request.database, request.resp);
+  }
+
+  /** Like `readIn`, for a request on its own. */
+  read(
+    request: RedisRequest,
+    origin: RequestOrigin,
+    stampMs: number,
+    permissions: Permissions | null,
+    stopsIfLong = false,
+  ): RedisAnswer {
+    return this.readIn(this.readContext(origin, stampMs, permissions), request, stopsIfLong);
+  }
+
+  /**
+   * Answers a request whose commands are all read-only, or a poll whose keys do not exist. With `stopsIfLong`, a long request is
+   * abandoned early, and its reply must be discarded.
+   */
+  readIn(present: Context, request: RedisRequest, stopsIfLong: boolean): RedisAnswer {
+    const { state, liveImport, settings, pastAt } = this.#parts;
+    const context = request.at === undefined ? present : inPast(present, pastAt(request.at));
+    const work = this.#beginRead(stopsIfLong);
+    work.begin(settings.values, request.commands);
+    const seed = context.stampMs + 65_599 * ++this.#reads;
+    const db = new Database(context, request, seed);
     const isChanged = request.watched?.some((key) => this.#hasChanged(key, this.#visible)) === true;
     const outcome = isChanged
       ? NULL_ARRAY
@@ -479,6 +486,14 @@ export class RedisExecutor {
     return encodeRecord(view, old, txn.recordOptions);
   }
 }
+
+/** As with keys, the past includes an expired field until the change that removes it. */
+const inPast = (present: Context, { record, removedPage }: PastKeys): Context => ({
+  ...present,
+  record,
+  removedPage,
+  hiddenThroughMs: -Infinity,
+});
 
 const needsWrite = ({ isChanged, type, record }: Slot): boolean =>
   isChanged && (type !== null || record !== undefined);

@@ -1,4 +1,4 @@
-import { NULL_ARRAY, OVER_MAXMEMORY } from '../../../api/redis/reply.ts';
+import { NULL_ARRAY, OVER_MAXMEMORY, RedisError } from '../../../api/redis/reply.ts';
 import type { Blocked } from '../../../api/redis/request.ts';
 import { asText } from '../../../base/byte-strings.ts';
 import { KvraftError } from '../../../common/errors.ts';
@@ -16,7 +16,7 @@ import { BlockedCommand, type Submitter } from './blocked-command.ts';
 import type { DataRequest } from './data-request.ts';
 import { TURN_MS_MAX, type Driver, type Pipeline } from './pipeline.ts';
 import { readWith, type RedisClient, type Result } from './redis-client.ts';
-import { error } from './wire/resp-replies.ts';
+import { error, isErrorReply } from './wire/resp-replies.ts';
 
 /** A smaller reply to a write is always sent. */
 const DROPPED_BYTES_MIN = 1_024 * 1_024;
@@ -148,6 +148,7 @@ export class DataCommands implements Submitter {
 
   readonly #onWritten = (outcome: WriteOutcome): void => {
     this.#pipeline.isBusy = false;
+    const nowMs = this.#client.setup.clock.monotonicMs();
     for (let at = 0, count = this.#submittedCount; at < count; at++) {
       const step = this.#pipeline.skipToRequest();
       if (step === null) break;
@@ -158,7 +159,8 @@ export class DataCommands implements Submitter {
         // The rest of the step, such as a SELECT in a block, needs the reply. Without it, the connection's state would be wrong.
         if (step.finish !== null) return this.#driver.end();
         this.#fail(REPLY_DROPPED);
-      } else if (result.value !== undefined) this.#finish(step, result.value, result.blocked ?? null);
+      } else if (result.value !== undefined)
+        this.#finish(step, result.value, isErrorReply(result.value), result.blocked ?? null, nowMs);
       else if (result.status === 'quota-exceeded') this.#failOverQuota(step);
       else this.#fail(error(`ERR the command was not executed: ${result.status}`));
     }
@@ -239,24 +241,32 @@ export class DataCommands implements Submitter {
   }
 
   /** Answers a read once the log has stored the scripts and cursors that its reply refers to. */
-  #finishRead(step: DataRequest, { encoded, blocked, scripts }: ReturnType<ReadView['redis']>): void {
-    if (scripts === null) return this.#finish(step, encoded, blocked);
+  #finishRead(step: DataRequest, { reply, encoded, blocked, scripts }: ReturnType<ReadView['redis']>): void {
+    const { service, clock } = this.#client.setup;
+    const isError = reply instanceof RedisError;
+    if (scripts === null) return this.#finish(step, encoded, isError, blocked, service.activity.lastReadMs);
     this.#pipeline.isBusy = true;
-    this.#client.setup.service.redis.scripts.keep(scripts, this.#client.principal, () => {
+    service.redis.scripts.keep(scripts, this.#client.principal, () => {
       this.#pipeline.isBusy = false;
-      this.#finish(step, encoded, blocked);
+      this.#finish(step, encoded, isError, blocked, clock.monotonicMs());
       this.#driver.run();
     });
   }
 
   // Results.
 
-  #finish(step: DataRequest, reply: string | Uint8Array, blocked: Blocked | null): void {
+  #finish(
+    step: DataRequest,
+    reply: string | Uint8Array,
+    isError: boolean,
+    blocked: Blocked | null,
+    nowMs: number,
+  ): void {
     if (blocked !== null) return this.#block(step, blocked);
     if (this.#blocked?.isEarly === true && asText(reply).startsWith('-WRONGTYPE '))
       return this.#block(step, { keys: this.#blocked.keys, timeoutMs: 0 });
     this.endWait();
-    if (step.finish === null) this.#pipeline.answer(reply);
+    if (step.finish === null) this.#pipeline.answerAt(nowMs, reply, isError);
     else this.#pipeline.complete(step.finish(asText(reply)));
   }
 

@@ -6,7 +6,7 @@ import type { FlowControl } from '../../listeners/flow-control.ts';
 import type { RedisSetup } from './redis-client.ts';
 
 /** A native copy is faster than a loop from about this length. */
-const LOOP_CHARS_MAX = 64;
+const LOOP_CHARS_MAX = 24;
 
 /** What the unread messages of a subscriber can exceed. `connectionBuffers` is the server's memory. */
 export type BacklogLimit = 'redisSubscriberBytesMax' | 'redisSubscriberSoftBytesMax' | 'connectionBuffers';
@@ -20,12 +20,18 @@ export class Output extends ReplyBuffer {
   readonly #flow: FlowControl;
   /** Since when each message has found the soft limit exceeded. */
   #overSoftLimitSinceMs: number | null = null;
+  /** The replies after those in the buffer. They are copied together, because each copy is a call into Node.js. */
+  #text = '';
 
   constructor(setup: RedisSetup, stream: ConnectionStream, flow: FlowControl) {
     super();
     this.#setup = setup;
     this.#stream = stream;
     this.#flow = flow;
+  }
+
+  override get length(): number {
+    return super.length + this.#text.length;
   }
 
   /** The bytes that the stream has taken, but the client has not. */
@@ -60,10 +66,12 @@ export class Output extends ReplyBuffer {
   }
 
   add(reply: string | Uint8Array): void {
-    this.reserve(reply.length);
-    if (typeof reply !== 'string') this.put(reply);
-    else if (reply.length <= LOOP_CHARS_MAX) this.text(reply);
-    else this.longText(reply);
+    if (typeof reply === 'string') this.#text += reply;
+    else {
+      this.#copyText();
+      this.reserve(reply.length);
+      this.put(reply);
+    }
   }
 
   /** Like `add`. A large buffer is sent as it is, because a copy would double its memory. */
@@ -86,9 +94,19 @@ export class Output extends ReplyBuffer {
 
   send(): void {
     if (this.length === 0) return;
+    this.#copyText();
     const bytes = this.take();
     if (bytes.length >= longAnswerBytes) this.#setup.admission.longAnswers.spent();
     if (!this.#flow.isGone) this.#transmit(bytes);
+  }
+
+  #copyText(): void {
+    const text = this.#text;
+    if (text === '') return;
+    this.#text = '';
+    this.reserve(text.length);
+    if (text.length <= LOOP_CHARS_MAX) this.text(text);
+    else this.longText(text);
   }
 
   #transmit(bytes: Uint8Array): void {

@@ -11,7 +11,7 @@ import { EagerStep } from './eager-step.ts';
 import type { Output } from './output.ts';
 import type { RedisClient, Result, ResultOrTask } from './redis-client.ts';
 import { commandBytes, RespFault, RespParser } from './wire/resp-parser.ts';
-import { Confirmations } from './wire/resp-replies.ts';
+import { Confirmations, isErrorReply } from './wire/resp-replies.ts';
 
 const KIB = 1_024;
 /** The input and the output that a connection can buffer before it has authenticated. */
@@ -259,30 +259,53 @@ export class Pipeline {
 
   /** Completes the next step, now or later. */
   complete(answer: ResultOrTask): void {
-    if (typeof answer !== 'function')
-      return this.answer(this.#client.encode(answer), answer instanceof Confirmations);
+    if (typeof answer !== 'function') return this.#answerWith(answer);
     this.isBusy = true;
     answer((result) => {
-      this.answer(this.#client.encode(result), result instanceof Confirmations);
-      this.resume();
+      this.#answerWith(result);
+      this.isBusy = false;
+      this.#driver.run(true);
     });
   }
 
-  /** Sends the encoded reply of the next step, or closes the connection if it is null. */
-  answer(reply: string | Uint8Array | null, isPushed = false): void {
+  #answerWith(result: Result): void {
+    const reply = this.#client.encode(result);
+    if (reply === null) this.#close();
+    else this.answer(reply, result instanceof Confirmations);
+  }
+
+  /** Sends the encoded reply of the next step. */
+  answer(reply: string | Uint8Array, isPushed = false): void {
+    this.answerAt(this.#client.setup.clock.monotonicMs(), reply, isErrorReply(reply), isPushed);
+  }
+
+  /** Like `answer`, for a caller that knows the time and the kind of reply. Finding them out takes a tenth of a short command. */
+  answerAt(nowMs: number, reply: string | Uint8Array, isError: boolean, isPushed = false): void {
     const client = this.#client;
-    const { service, clock } = client.setup;
-    const step = this.#steps[this.#next];
+    const { statistics, tracking } = client.setup.service.redis;
+    const request = this.requestAt(0);
     const command = this.#commands[this.#next++] ?? null;
     if (this.#hasEnded) return;
-    this.answeredMs = clock.monotonicMs();
-    if (reply !== null && service.redis.statistics.countReply(command, reply, this.answeredMs - this.startMs))
-      logIfDenied(client, step instanceof DataRequest ? step.request : null, asText(reply));
+    this.answeredMs = nowMs;
+    statistics.countReply(command, nowMs - this.startMs);
+    if (isError) {
+      const text = asText(reply);
+      statistics.countError(command, text);
+      logIfDenied(client, request?.request ?? null, text);
+    }
     client.tracker?.deliver();
-    if (reply !== null && (client.mutedCommands === 0 || isPushed)) this.#output.addReply(reply);
-    if (step instanceof DataRequest) step.untrack(service.redis.tracking);
+    if (client.mutedCommands === 0 || isPushed) this.#output.addReply(reply);
+    request?.untrack(tracking);
     if (client.mutedCommands > 0) client.mutedCommands--;
-    if (reply === null || client.isQuitting) this.#driver.end();
+    if (client.isQuitting) this.#driver.end();
+  }
+
+  /** Closes the connection instead of answering the next step. */
+  #close(): void {
+    this.#next++;
+    if (this.#hasEnded) return;
+    this.#client.tracker?.deliver();
+    this.#driver.end();
   }
 
   /** Completes the next step as one that was not executed. */

@@ -56,6 +56,8 @@ export class Activity implements Subjects {
   peers: ActivityPeers;
   /** The duration of the slowest request since `begin`. */
   executionMs = 0;
+  /** When the last read ended. */
+  lastReadMs = 0;
   readonly #clock: Clock;
   readonly #storedScript: StoredScriptOf;
   readonly #traces: Pick<Traces, 'ran'> | undefined;
@@ -124,7 +126,7 @@ export class Activity implements Subjects {
     keyCount: number,
     replyBytes: number,
   ): void {
-    const nowMs = this.#clock.monotonicMs();
+    const nowMs = (this.lastReadMs = this.#clock.monotonicMs());
     const durationMs = nowMs - beganMs;
     this.#countsOf(caller).reads++;
     this.keysRead += keyCount;

@@ -1,4 +1,3 @@
-import { textOf } from '../../../base/byte-strings.ts';
 import { Durations } from '../../../base/durations.ts';
 import type { KeyStatistics } from '../../../state/redis/state.ts';
 import { Latencies } from './latencies.ts';
@@ -7,9 +6,6 @@ import { Latencies } from './latencies.ts';
 const ERROR_CODES_MAX = 128;
 /** An error that starts with anything else counts as ERR, so that all users see only codes. */
 const ERROR_CODE = /^-([A-Z][A-Z0-9_]{0,30})[ \r]/;
-/** A reply's first bytes of this length contain its code. */
-const ERROR_HEAD_BYTES = 33;
-const ERROR_TYPE = '-'.charCodeAt(0);
 /** Rates are averages over at least this time. */
 const SAMPLE_MS_MIN = 900;
 
@@ -100,19 +96,21 @@ export class RedisStatistics {
     return command;
   }
 
-  /** Counts an encoded reply, and returns true if it is an error. `command` is null if the command is unknown, or has been counted as rejected. */
-  countReply(command: CommandStatistics | null, reply: string | Uint8Array, durationMs: number): boolean {
-    command?.latencies.add(durationMs);
-    command?.durations.add(durationMs);
-    if (command !== null) command.durationMs += durationMs;
-    if ((typeof reply === 'string' ? reply.charCodeAt(0) : reply[0]) !== ERROR_TYPE) return false;
+  /** `command` is null if the command is unknown, or has been counted as rejected. */
+  countReply(command: CommandStatistics | null, durationMs: number): void {
+    if (command === null) return;
+    command.latencies.add(durationMs);
+    command.durations.add(durationMs);
+    command.durationMs += durationMs;
+  }
+
+  /** Call this for an encoded error reply, in addition to `countReply`. */
+  countError(command: CommandStatistics | null, reply: string): void {
     if (command !== null) command.failed++;
-    const head = typeof reply === 'string' ? reply : textOf(reply.subarray(0, ERROR_HEAD_BYTES));
-    const code = ERROR_CODE.exec(head)?.[1] ?? 'ERR';
+    const code = ERROR_CODE.exec(reply)?.[1] ?? 'ERR';
     const count = this.errors.get(code) ?? 0;
     this.errorCount++;
     if (count > 0 || this.errors.size < ERROR_CODES_MAX) this.errors.set(code, count + 1);
-    return true;
   }
 
   reset(): void {

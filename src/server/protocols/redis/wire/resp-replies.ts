@@ -47,3 +47,8 @@ export function replyEnd(text: string, start: number): number {
   }
   return at <= text.length ? at : -1;
 }
+
+const ERROR_TYPE = '-'.charCodeAt(0);
+
+export const isErrorReply = (encoded: string | Uint8Array): boolean =>
+  (typeof encoded === 'string' ? encoded.charCodeAt(0) : encoded[0]) === ERROR_TYPE;
