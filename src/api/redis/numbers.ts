@@ -5,15 +5,19 @@ export const INT64_MIN = -(2n ** 63n);
 
 const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/;
 
+/** An integer with this many characters is exact in a number. */
+const EXACT_CHARS_MAX = 15;
+const ZERO_CHAR = 0x30;
+
 export function parseInt64(text: string): bigint | null {
+  if (text.length <= EXACT_CHARS_MAX) {
+    const exact = parseInteger(text);
+    return exact === null ? null : BigInt(exact);
+  }
   if (!INTEGER.test(text)) return null;
   const value = BigInt(text);
   return value < INT64_MIN || value > INT64_MAX ? null : value;
 }
-
-/** An integer with this many characters is exact in a number. */
-const EXACT_CHARS_MAX = 15;
-const ZERO_CHAR = 0x30;
 
 /** Accepts any signed 64-bit integer, and rounds it beyond 2^53. */
 export function parseInteger(text: string): number | null {

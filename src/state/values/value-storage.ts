@@ -165,7 +165,7 @@ export class ValueStorage implements StateStorage {
     this.beforeWrite?.(key, null);
     if (this.#mayRefer(key)) this.#replaceReference(key, null);
     // A key that is created and deleted between two checkpoints leaves nothing in the storage below, so no limit would count it.
-    this.#pending.delete(key);
+    if (this.#pending.size > 0) this.#pending.delete(key);
     this.#storage.delete(key);
   }
 

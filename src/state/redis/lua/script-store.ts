@@ -9,7 +9,7 @@
  * A full pool evicts by the second-chance algorithm. That approximates LRU, and a script that runs again and
  * again causes no writes.
  */
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { copyText } from '../../../api/redis/encoding.ts';
 import { bytesOf } from '../../../base/byte-strings.ts';
 import type { Database } from '../database.ts';
@@ -33,10 +33,9 @@ export const MODE = { plain: 'p', writes: 'w', noWrites: 'r', allowOom: 'o' } as
 /** Only the first two have an effect. The others concern stale replicas and Redis Cluster. */
 export const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'];
 
-export const sha1Of = (text: string): string => createHash('sha1').update(bytesOf(text)).digest('hex');
+export const sha1Of = (text: string): string => hash('sha1', bytesOf(text), 'hex');
 
-export const digestOf = (source: string): string =>
-  createHash('sha256').update(bytesOf(source)).digest('base64');
+export const digestOf = (source: string): string => hash('sha256', bytesOf(source), 'base64');
 
 function setRow(db: Database, name: string, text: string | undefined): void {
   db.work.charge(COST.page + costOfBytes(text?.length ?? 0));

@@ -37,6 +37,9 @@ class Digest {
 /** The code that runs in the lab uses only SHA-256. */
 export const createHash = (_algorithm: 'sha256'): Digest => new Digest(sha256.create());
 
+export const hash = (algorithm: 'sha256', input: Input, encoding: BufferEncoding): string =>
+  createHash(algorithm).update(input).digest(encoding);
+
 export const createHmac = (_algorithm: 'sha256', key: Input): Digest =>
   new Digest(hmac.create(sha256, bytesOf(key)));
 
