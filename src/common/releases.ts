@@ -17,7 +17,7 @@ export const OLDEST_RELEASE = 6;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 13;
+export const DRAFT: number = 14;
 
 /** The release that introduced each feature since `OLDEST_RELEASE`. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -52,6 +52,10 @@ const FEATURES = {
   sampledRandomKeys: 7,
   /** Expiry removes all expired fields of a hash at once, if few others remain. */
   cutFields: 7,
+  /** A function that changes a local variable of its library fails. */
+  constantLibraries: 7,
+  /** A script's reply is not charged for looking up the special fields of a table that has no fields. */
+  plainReplyTables: 7,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -5,12 +5,8 @@ import { checkSaved } from '#test/support/state/kv.js';
 import { assertError, Redis } from '#test/support/state/redis/redis.js';
 
 const LIBRARY = `#!lua name=lib
-local calls, seen = 0, {}
-redis.register_function('count', function(keys)
-  calls = calls + 1
-  seen[#seen + 1] = true
-  return { calls, #seen, server.call('incr', keys[1]) }
-end)
+local step = 1
+redis.register_function('count', function(keys) return server.call('incrby', keys[1], step) end)
 server.register_function{
   function_name = 'peek',
   callback = function(keys, args) return redis.call(args[1], keys[1]) end,
@@ -23,27 +19,74 @@ function loaded(): Redis {
   return redis;
 }
 
-test('each call starts with the local variables as the library left them, whatever is cached', () => {
-  const redis = loaded();
-  assert.deepEqual(redis.block(['fcall count 1 n', 'fcall count 1 n']), [
-    [1, 1, 1],
-    [1, 1, 2],
-  ]);
-  checkSaved(redis.opened);
-  redis.opened.machine.load();
-  assert.deepEqual(redis.call('fcall', 'count', 1, 'n'), [1, 1, 3]);
+/** A library whose function `run` increments a key and then runs `body`. */
+const libraryWith = (body: string): string => `#!lua name=changing
+local calls, flag, text, unset = 0, true, 'a', nil
+local list, map, empty = { 1, 2, 3 }, { inner = { count = 0 }, [{ 1 }] = 'a table as a key' }, {}
+local words = ('a b'):gmatch('%a')
+local function counter() local hidden = 0 return function() hidden = hidden + 1 return hidden end end
+local helpers = { next = counter() }
+redis.register_function('run', function() redis.call('incr', 'n') ${body} end)`;
+
+const CHANGES = {
+  calls: ['calls = calls + 1', 'calls = 2^-1074', 'calls = 1 error("failed")'],
+  flag: ['flag = false'],
+  text: ["text = text .. 'b'"],
+  unset: ['unset = unset or {}'],
+  list: ['list[2] = 0', 'list[#list + 1] = 4', 'table.remove(list)', 'setmetatable(list, {})'],
+  map: [
+    'map.inner.count = 1',
+    'map.outer, map.inner = map.inner, nil',
+    "for key in pairs(map) do if key ~= 'inner' then key[1] = 2 end end",
+  ],
+  empty: ["rawset(empty, 'a', 1)", 'empty[1] = 1'],
+  hidden: ['helpers.next()'],
+  '(an iterator)': ['words()'],
+};
+
+test('a function that changes a local variable of its library fails, and writes nothing', () => {
+  const redis = new Redis();
+  for (const [variable, bodies] of Object.entries(CHANGES))
+    for (const body of bodies) {
+      redis.call('function', 'load', 'replace', libraryWith(body));
+      const reply = String(redis.call('fcall', 'run', 0));
+      assert.ok(reply.includes(`the function run changed '${variable}'`), `${body}: ${reply}`);
+      assert.equal(redis.call('exists', 'n'), 0);
+    }
+});
+
+test('a function can read the variables of its library, and change them if it restores them', () => {
+  const redis = new Redis();
+  const reads = 'local _ = { calls, flag, text, unset, list, map, empty, words, helpers }';
+  for (const body of [
+    'local calls = calls calls = calls + 1',
+    "flag, text, map.inner.count = 1 < 2, ('A'):lower(), 0",
+    'calls = 5 list[1] = 5 calls = 0 list[1] = 1',
+    'local own = counter() own() for _ in pairs(map) do end',
+    'for i = 1, 20000 do local _ = { i } end collectgarbage()',
+  ]) {
+    redis.call('function', 'load', 'replace', libraryWith(`${reads} ${body} return #list`));
+    assert.deepEqual(redis.block(['fcall run 0', 'fcall run 0']), [3, 3], body);
+    checkSaved(redis.opened);
+  }
+});
+
+test('at cluster version 6, each call starts with the variables as the library left them', () => {
+  const redis = new Redis({}, 6);
+  redis.call('function', 'load', libraryWith('calls = calls + 1 return calls'));
+  assert.deepEqual(redis.block(['fcall run 0', 'fcall run 0']), [1, 1]);
 });
 
 test('a library outlasts keys and scripts, and a dump brings it back', () => {
   const redis = loaded();
   redis.block(['flushall', 'script flush']);
-  assert.deepEqual(redis.call('fcall', 'count', 1, 'n'), [1, 1, 1]);
+  assert.deepEqual(redis.call('fcall', 'count', 1, 'n'), 1);
   const dump = redis.call('function', 'dump') as string;
   assertError(redis.call('function', 'restore', dump), /already exists/);
   redis.call('function', 'flush');
   assertError(redis.call('fcall', 'count', 1, 'n'), /Function not found/);
   redis.call('function', 'restore', dump);
-  assert.deepEqual(redis.call('fcall', 'count', 1, 'n'), [1, 1, 2]);
+  assert.deepEqual(redis.call('fcall', 'count', 1, 'n'), 2);
 });
 
 test('a load that fails changes nothing', () => {
@@ -54,7 +97,7 @@ test('a load that fails changes nothing', () => {
     [LIBRARY.replace('name=lib', 'name=other'), /already exists/],
   ] as const)
     assertError(redis.call('function', 'load', 'replace', source), pattern);
-  assert.deepEqual(redis.call('fcall', 'count', 1, 'n'), [1, 1, 1]);
+  assert.deepEqual(redis.call('fcall', 'count', 1, 'n'), 1);
   checkSaved(redis.opened);
 });
 

@@ -179,6 +179,7 @@ function hostOf(db: Database, { find, rowOf }: Table): ScriptHost {
     compiled: (digest, work) => db.work.compiled(digest, work),
     charged: db.work.scripts,
     usesCache: db.context.usesScriptCache !== false,
+    release: db.context.release,
     seed: () => db.random.uint32(),
     workSeconds: () => db.work.used / (1_000 * UNITS_PER_MS),
   };

@@ -10,6 +10,7 @@ import {
   set,
   status,
 } from '../../../api/redis/reply.ts';
+import { supports } from '../../../common/releases.ts';
 import { MEMORY } from '../request-memory.ts';
 import { COST } from '../work.ts';
 import { beforeNul, BOOLEAN, type Lua, NIL, NUMBER, STRING, TABLE, toLong } from './lua.ts';
@@ -106,13 +107,20 @@ export function pushReply(lua: Lua, reply: Reply, resp: RespVersion): void {
 
 export const errorReply = (message: string): RedisError => new RedisError(trimLineBreaks(message));
 
+interface ReplyRules {
+  /** The version that the script has selected. */
+  readonly resp: RespVersion;
+  /** The cluster version. */
+  readonly release: number;
+}
+
 /** Returns the keys of the table on top of the stack, each followed by its value if `hasValues`. */
-function entriesOf(lua: Lua, hasValues: boolean, resp: RespVersion, depth: number): Reply[] {
+function entriesOf(lua: Lua, hasValues: boolean, rules: ReplyRules, depth: number): Reply[] {
   const items: Reply[] = [];
   for (lua.pushNil(); lua.next();) {
     lua.pushCopy(-2);
-    items.push(popReply(lua, resp, depth + 1));
-    if (hasValues) items.push(popReply(lua, resp, depth + 1));
+    items.push(popReply(lua, rules, depth + 1));
+    if (hasValues) items.push(popReply(lua, rules, depth + 1));
     else lua.pop();
   }
   return items;
@@ -126,7 +134,7 @@ function stringField(lua: Lua, name: string): string | null {
 }
 
 /** Returns the reply for a special field whose value is on top of the stack, or null if its type is wrong. */
-function specialReply(lua: Lua, field: string, resp: RespVersion, depth: number): Reply {
+function specialReply(lua: Lua, field: string, rules: ReplyRules, depth: number): Reply {
   const type = lua.type(-1);
   if (type === NUMBER) return field === 'double' ? double(lua.number(-1)) : null;
   if (type === STRING) {
@@ -135,8 +143,8 @@ function specialReply(lua: Lua, field: string, resp: RespVersion, depth: number)
     if (field === 'ok') return status(beforeNul(lua.string(-1)));
     if (field === 'big_number') return { type: 'big-number', digits: lua.string(-1).replace(/[\r\n]/g, ' ') };
   } else if (type === TABLE) {
-    if (field === 'map') return map(entriesOf(lua, true, resp, depth));
-    if (field === 'set') return set(entriesOf(lua, false, resp, depth));
+    if (field === 'map') return map(entriesOf(lua, true, rules, depth));
+    if (field === 'set') return set(entriesOf(lua, false, rules, depth));
     if (field !== 'verbatim_string') return null;
     const [format, text] = [stringField(lua, 'format'), stringField(lua, 'string')];
     if (format !== null && text !== null) return { type: 'verbatim', format: beforeNul(format), text };
@@ -144,24 +152,25 @@ function specialReply(lua: Lua, field: string, resp: RespVersion, depth: number)
   return null;
 }
 
-function tableReply(lua: Lua, resp: RespVersion, depth: number): Reply {
+function tableReply(lua: Lua, rules: ReplyRules, depth: number): Reply {
   if (depth > REPLY_DEPTH_MAX || !lua.hasSpace(6)) {
     lua.spend(COST.error);
     return new RedisError('ERR reached lua stack limit');
   }
-  for (const field of SPECIAL_FIELDS) {
-    const reply = lua.pushField(field) === NIL ? null : specialReply(lua, field, resp, depth);
+  const isPlain = supports(rules.release, 'plainReplyTables') && !lua.hasNodes(-1);
+  for (const field of isPlain ? [] : SPECIAL_FIELDS) {
+    const reply = lua.pushField(field) === NIL ? null : specialReply(lua, field, rules, depth);
     lua.pop();
     if (reply !== null) return reply;
   }
   const items: Reply[] = [];
-  while (lua.pushElement(items.length + 1) !== NIL) items.push(popReply(lua, resp, depth + 1));
+  while (lua.pushElement(items.length + 1) !== NIL) items.push(popReply(lua, rules, depth + 1));
   lua.pop();
   return items;
 }
 
-/** Pops the result of a script. `resp` is the version that the script has selected. */
-export function popReply(lua: Lua, resp: RespVersion, depth = 1): Reply {
+/** Pops the result of a script. */
+export function popReply(lua: Lua, rules: ReplyRules, depth = 1): Reply {
   const type = lua.type(-1);
   let reply: Reply = null;
   lua.spend(VALUE_WORK);
@@ -173,9 +182,9 @@ export function popReply(lua: Lua, resp: RespVersion, depth = 1): Reply {
     reply = Number.isSafeInteger(value) ? value : BigInt(value);
   } else if (type === BOOLEAN) {
     const value = lua.pointer(-1) !== 0;
-    reply = resp === 3 ? { type: 'boolean', value } : value ? 1 : null;
+    reply = rules.resp === 3 ? { type: 'boolean', value } : value ? 1 : null;
   } else if (type === TABLE) {
-    reply = tableReply(lua, resp, depth);
+    reply = tableReply(lua, rules, depth);
   }
   lua.pop();
   return reply;

@@ -4,16 +4,18 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { createPrng } from '../../../base/prng.ts';
 import { encodeReply } from '../../../api/redis/reply.ts';
+import { RELEASE } from '../../../common/releases.ts';
 import { Aborted } from '../aborted.ts';
 import { ChargedScripts } from '../work.ts';
 import { defaultJsonSettings, pushCjson } from './cjson.ts';
 import { cmsgpackLibrary } from './cmsgpack.ts';
 import { popReply } from './conversions.ts';
 import { LuaEngine } from './engine.ts';
-import { layout } from './instrument.ts';
+import { BLOCK_BITS, layout } from './instrument.ts';
 import { readLuaModule } from './load.ts';
 import { GLOBALS, Lua } from './lua.ts';
-import { api } from './sandbox.ts';
+import { api, type Image } from './sandbox.ts';
+import { STATE } from './structures.ts';
 import {
   DEEP_SCRIPTS,
   fixedCases,
@@ -37,7 +39,7 @@ test('the WebAssembly file is the one that wrote the logs of release 3', () => {
 });
 
 test('the instrumented module has not changed, which could change the results of scripts', () => {
-  assert.equal(createHash('sha1').update(wasm).digest('hex'), '0f8f9f3f43e3e8b0e3eb775770b3c4c7d03aaeb3');
+  assert.equal(createHash('sha1').update(wasm).digest('hex'), '31f7c81b696faa9745dd0f6b16ab92f45494c748');
 });
 
 test('replies and work do not depend on what an engine has run or cached', () => {
@@ -54,23 +56,44 @@ test('replies and work do not depend on what an engine has run or cached', () =>
   }
 });
 
-test('a run finds the C stack cleared, wherever the last one has written', () => {
+test('a run finds the memory of its image, wherever the last one has written', () => {
   const lua = new Lua(wasm, () => undefined);
-  const stack = lua.bytes.subarray(layout.stack, layout.heap);
-  const zeros = Buffer.alloc(stack.length);
-  const isCleared = (): boolean =>
-    lua.run(
-      lua.baseImage,
-      () => undefined,
-      () => stack.equals(zeros),
-    );
-  for (let page = 0; page < stack.length; page += 4_096)
-    for (const at of [page, page + 1, page + 4_095]) {
-      stack[at] = 1;
-      assert.ok(isCleared(), `byte ${at}`);
+  const run = <T>(body: () => T): T => lua.run(lua.baseImage, () => undefined, body);
+  const end = layout.heap + lua.baseImage.heap.length + 8_192;
+  const contents = (): Buffer => run(() => Buffer.from(lua.bytes.subarray(0, end + 64)));
+  const expected = contents();
+  for (let block = 1; block < end >> BLOCK_BITS; block++)
+    // The number straddles two blocks, or its type is in the next one.
+    for (const at of [-8, -4, 0].map((offset) => (block << BLOCK_BITS) + offset)) {
+      run(() => {
+        // With a damaged top, Lua pushes to any address.
+        lua.bytes.writeUInt32LE(at, lua.thread + STATE.top);
+        lua.pushNumber(Math.PI);
+        assert.equal(lua.bytes.readDoubleLE(at), Math.PI);
+      });
+      assert.ok(contents().equals(expected), `byte ${at}`);
     }
-  stack.fill(1);
-  assert.ok(isCleared());
+});
+
+test('a script finds the same memory after any other script, including its own', () => {
+  const prng = createPrng(4);
+  const lua = new Lua(wasm, (each) => each.do(api.luaopen_string));
+  const run = <T>(image: Image, body: () => T): T => lua.run(image, () => undefined, body);
+  const images = [1, 300, 3_000].map((count) => {
+    const constants = Array.from({ length: count }, (_, at) => `'text ${at}'`).join();
+    const source = `local t = {${constants}} for i = 1, 200 do t[i] = ('x'):rep(i * 7) .. i / 3 end`;
+    return run(lua.baseImage, () => (assert.ok(lua.compile(source, '@test')), lua.capture()));
+  });
+  for (let turn = 0; turn < 30; turn++) {
+    const image = images[prng.below(images.length)]!;
+    const expected = Buffer.alloc(2 ** 21);
+    expected.set(image.statics);
+    expected.set(image.heap, layout.heap);
+    run(image, () => {
+      assert.ok(lua.bytes.subarray(0, expected.length).equals(expected), `turn ${turn}`);
+      assert.equal(lua.do(api.lua_pcall, 0, 0, 0), 0);
+    });
+  }
 });
 
 test('every compilation is charged, and the charge does not depend on the cache', largeCase, (t) => {
@@ -203,7 +226,8 @@ test('damaged memory gives the same outcome in every sandbox, and no other excep
       if ((work += units) > 300_000) throw new Aborted('work');
     };
     try {
-      const body = (): string => `${lua.do(api.lua_pcall, 0, 1, 0)} ${encodeReply(popReply(lua, 2), 2)}`;
+      const body = (): string =>
+        `${lua.do(api.lua_pcall, 0, 1, 0)} ${encodeReply(popReply(lua, { resp: 2, release: RELEASE }), 2)}`;
       return `${lua.run(images[at]!, charge, body)} ${work}`;
     } catch (error) {
       assert.ok(error instanceof Aborted, String(error));

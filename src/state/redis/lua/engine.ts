@@ -5,12 +5,15 @@
  */
 import { assert } from '../../../base/assert.ts';
 import type { Reply } from '../../../api/redis/reply.ts';
+import { supports } from '../../../common/releases.ts';
 import { sizeOfFunction, type FunctionInfo } from '../libraries.ts';
 import type { ChargedScripts } from '../work.ts';
+import { Aborted } from '../aborted.ts';
 import { bitLibrary } from './bit.ts';
 import { defaultJsonSettings, type JsonSettings, pushCjson } from './cjson.ts';
 import { cmsgpackLibrary } from './cmsgpack.ts';
 import { errorReply, popReply } from './conversions.ts';
+import { LibraryVariables } from './library-variables.ts';
 import { beforeNul, GLOBALS, type Library, Lua, NIL, TABLE } from './lua.ts';
 import { redisLibrary, type RedisState, type ScriptHost } from './redis-library.ts';
 import { runLibrary, setUpRegistration, type Loading } from './registration.ts';
@@ -42,6 +45,8 @@ interface Compiled {
   readonly work: number;
   /** What a library has registered. */
   readonly functions: readonly FunctionInfo[];
+  /** Null for a script. */
+  readonly variables: LibraryVariables | null;
 }
 
 interface Run extends RedisState, RandomState {
@@ -110,8 +115,13 @@ export class LuaEngine {
           lua.pushStrings(keys);
           lua.pushStrings(args);
         } else this.#setArguments(keys, args);
-        if (lua.do(api.lua_pcall, script.isLibrary ? 2 : 0, 1, HANDLER_INDEX) === 0)
-          return popReply(lua, run.resp);
+        const isOk = lua.do(api.lua_pcall, script.isLibrary ? 2 : 0, 1, HANDLER_INDEX) === 0;
+        const { release } = host;
+        const changed = supports(release, 'constantLibraries')
+          ? compiled.variables?.changedIn(lua)
+          : undefined;
+        if (changed !== undefined) throw changedLibrary(script.sha, changed);
+        if (isOk) return popReply(lua, { resp: run.resp, release });
         if (run.failure === null) {
           const message = beforeNul(lua.stringOrNull(-1) ?? 'execution failure').slice(0, 100);
           return errorReply(`ERR Error running script ${script.sha}, ${message}`);
@@ -141,7 +151,7 @@ export class LuaEngine {
     return compiled;
   }
 
-  /** The image of a library is taken after its code has run, so each call finds its local variables as they were then. */
+  /** The image of a library is taken after its code has run. */
   #compile(script: Script, charge: (work: number) => void, setMemory?: ScriptHost['setMemory']): Compiled {
     const lua = this.#lua();
     const source = script.source();
@@ -163,7 +173,8 @@ export class LuaEngine {
       return lua.capture();
     });
     if (typeof image === 'string') throw errorReply(`ERR Error ${image}`);
-    return { image, work, functions };
+    const variables = script.isLibrary ? new LibraryVariables(image, lua.pointer(-1)) : null;
+    return { image, work, functions, variables };
   }
 
   #register(lua: Lua, functions: FunctionInfo[]): string | null {
@@ -288,6 +299,12 @@ export class LuaEngine {
     return 1;
   }
 }
+
+const changedLibrary = (name: string, variable: string): Aborted =>
+  new Aborted(
+    `ERR the function ${name} changed '${variable}', a local variable of its library, so the request was not executed: ` +
+      'kvraft cannot keep such a change for later calls. Declare the variable inside the function, or keep its value in a key',
+  );
 
 /** Applies to the table on top of the stack. */
 function refuseMissingFields(lua: Lua): void {

@@ -3,7 +3,7 @@
  *
  * - spends one unit of fuel per loop iteration and call, and asks the host for more when it runs out;
  * - limits the depth of calls and the size of the C stack;
- * - traps on a store at or above `limit`, so that the host knows which memory a run can have changed;
+ * - traps on a store at or above `limit`, and marks the block of any other in a second memory, so that the host knows what a run has changed;
  * - gives every computed NaN the same bits.
  *
  * The input is one file with a known checksum. Function indexes and offsets in this module refer to that
@@ -14,7 +14,7 @@ import { assert } from '../../../base/assert.ts';
 const KIB = 1024;
 const PAGE_BYTES = 64 * KIB;
 /** More than the largest rewritten function takes. */
-const FUNCTION_BYTES_MAX = 64 * KIB;
+const FUNCTION_BYTES_MAX = 128 * KIB;
 
 /** Addresses in the memory of the rewritten module, in ascending order. */
 export const layout = {
@@ -33,6 +33,8 @@ export const outputStartOf = (memoryBytes: number): number => (memoryBytes / 3) 
 
 /** A store changes memory at most this far beyond the address that was compared with `limit`. */
 export const STORE_REACH_BYTES = 9 * KIB;
+/** The second memory has one byte for each block of 2 ** this many bytes. It is 1 if a store has begun in the block. */
+export const BLOCK_BITS = 10;
 /** This many frames take less than half of the stack of V8, whose own limit is not deterministic. */
 export const DEPTH_MAX = 2100;
 /** The argument of the `exit` import when a stack limit is exceeded. */
@@ -71,7 +73,7 @@ const globals = { stackPointer: 0, fuel: 4, depth: 5, limit: 6 } as const;
 const op = {
   unreachable: 0x00, block: 0x02, loop: 0x03, if: 0x04, end: 0x0b, br: 0x0c, brIf: 0x0d, brTable: 0x0e,
   return: 0x0f, call: 0x10, callIndirect: 0x11, select: 0x1b, get: 0x20, set: 0x21, tee: 0x22,
-  globalGet: 0x23, globalSet: 0x24, load: 0x28, load8: 0x2d, store: 0x36, lastStore: 0x3e, memorySize: 0x3f,
+  globalGet: 0x23, globalSet: 0x24, load: 0x28, load8: 0x2d, store: 0x36, store8: 0x3a, lastStore: 0x3e, memorySize: 0x3f,
   i32: 0x41, i64: 0x42, f32: 0x43, f64: 0x44, eq: 0x46, ltS: 0x48, ltU: 0x49, gtU: 0x4b, geU: 0x4f,
   f64Eq: 0x61, add: 0x6a, sub: 0x6b, and: 0x71, shl: 0x74, shrU: 0x76, f64Ceil: 0x9b, f64Div: 0xa3,
   truncate: 0xaa, prefix: 0xfc,
@@ -83,6 +85,8 @@ const section = { type: 1, function: 3, memory: 5, global: 6, export: 7, code: 1
 const TEMPORARIES = [type.i32, type.i32, type.i64, type.f32, type.f64];
 /** For each store instruction, the temporary that can hold its value. */
 const TEMPORARY_OF_STORE = [1, 2, 3, 4, 1, 1, 2, 2, 2];
+/** The operands of a store to the second memory: a flag in the alignment, the memory's index, and no offset. */
+const IN_SECOND_MEMORY = [0x40, 1, 0];
 /** The NaN that x86-64 computes, so that `0/0` prints as it does in Redis there. */
 export const NAN_BYTES = [0, 0, 0, 0, 0, 0, 0xf8, 0xff];
 
@@ -126,10 +130,11 @@ const LEB_OPERANDS = /* @__PURE__ */ Uint8Array.from({ length: 256 }, (_, code) 
 
 class Reader {
   readonly bytes: Uint8Array;
-  at = 0;
+  at: number;
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, at = 0) {
     this.bytes = bytes;
+    this.at = at;
   }
 
   get isDone(): boolean {
@@ -237,6 +242,7 @@ function insertionsFor(firstTemporary: number) {
   const local = (code: number, temporary: number): Code => [code, ...leb(firstTemporary + temporary)];
   const exitIfTrue = when(...constant(EXIT_TOO_DEEP), ...call(func.exit), op.unreachable);
   const checkAddress = [...local(op.tee, 0), op.globalGet, globals.limit, op.geU, ...when(op.unreachable)];
+  const markBlock = [op.add, op.i32, BLOCK_BITS, op.shrU, op.i32, 1, op.store8, ...IN_SECOND_MEMORY];
   return {
     temporaries: TEMPORARIES.flatMap((temporary) => [1, temporary]),
     spendFuel: [
@@ -246,9 +252,11 @@ function insertionsFor(firstTemporary: number) {
     ],
     checkStack: [op.globalGet, globals.stackPointer, ...constant(layout.stack), op.ltU, ...exitIfTrue],
     checkDepth: [op.globalGet, globals.depth, ...constant(DEPTH_MAX), op.gtU, ...exitIfTrue],
-    checkStore: TEMPORARY_OF_STORE.map((value) =>
-      local(op.set, value).concat(checkAddress, local(op.get, 0), local(op.get, value)),
-    ),
+    /** For each store instruction, the code before and after its offset is added to the address. */
+    checkStore: TEMPORARY_OF_STORE.map((value): readonly [Code, Code] => [
+      local(op.set, value).concat(checkAddress, local(op.get, 0)),
+      markBlock.concat(local(op.get, 0), local(op.get, value)),
+    ]),
     normalizeNan: [
       ...[...local(op.tee, 4), op.f64, ...NAN_BYTES],
       ...[...local(op.get, 4), ...local(op.get, 4), op.f64Eq, op.select],
@@ -301,8 +309,13 @@ class CodeRewriter {
     while (reader.at < bytes.length) {
       const start = reader.at;
       const code = reader.instruction();
-      if (code >= op.store && code <= op.lastStore) insert(start, inserted.checkStore[code - op.store] ?? []);
-      else if (code >= op.block && code <= op.if) {
+      if (code >= op.store && code <= op.lastStore) {
+        const [before, after] = inserted.checkStore[code - op.store] as readonly [Code, Code];
+        insert(start, before);
+        // The offset follows the opcode and the alignment.
+        this.#write(constant(new Reader(bytes, start + 2).leb()));
+        this.#write(after);
+      } else if (code >= op.block && code <= op.if) {
         nesting++;
         if (code === op.loop) insert(reader.at, inserted.spendFuel);
       } else if (code === op.end) nesting--;
@@ -354,8 +367,9 @@ export function instrument(original: Uint8Array, pulse: () => void, scriptBytesM
       content = Uint8Array.from(extend(new Reader(content), [[CALL_INDIRECT_TYPE]]));
     } else if (id === section.memory) {
       // The size is fixed, because growth would detach the buffer. Untouched pages cost nothing.
-      const pages = leb(3 * Math.ceil(scriptBytesMax / (2 * PAGE_BYTES)));
-      content = Uint8Array.from([1, 1, ...pages, ...pages]);
+      const pages = 3 * Math.ceil(scriptBytesMax / (2 * PAGE_BYTES));
+      const fixed = (count: number): Code => [1, ...leb(count), ...leb(count)];
+      content = Uint8Array.from([2, ...fixed(pages), ...fixed(Math.ceil(pages / 2 ** BLOCK_BITS))]);
     } else if (id === section.global) {
       const mutable = [type.i32, 1, op.i32, 0, op.end];
       content = Uint8Array.from(extend(reader, [mutable, mutable, mutable]));
@@ -364,7 +378,7 @@ export function instrument(original: Uint8Array, pulse: () => void, scriptBytesM
         sized([...Buffer.from(name)]).concat(kind, leb(index));
       const entries = Object.entries(globals).map(([name, index]) => entry(name, 3, index));
       entries.push(entry('hostFunction', 0, func.hostFunction), entry('sprintf', 0, func.sprintf));
-      entries.push(entry('callIndirect', 0, IMPORT_COUNT + signatures.length));
+      entries.push(entry('callIndirect', 0, IMPORT_COUNT + signatures.length), entry('changedBlocks', 2, 1));
       content = Uint8Array.from(extend(reader, entries));
     } else if (id === section.code) {
       const rewriter = new CodeRewriter();

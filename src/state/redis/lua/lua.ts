@@ -4,6 +4,7 @@
  */
 import { layout, MARKED_OFFSET, READ_ONLY_BIT } from './instrument.ts';
 import { api, type Image, memoryFault, Sandbox } from './sandbox.ts';
+import { CALL, CLOSURE, DEBUG, STATE, STRING_FIELDS, TABLE_FIELDS, VALUE } from './structures.ts';
 
 export const NONE = -1;
 export const NIL = 0;
@@ -12,6 +13,7 @@ export const LIGHT_USERDATA = 2;
 export const NUMBER = 3;
 export const STRING = 4;
 export const TABLE = 5;
+export const FUNCTION = 6;
 const TYPE_NAMES = [
   'nil',
   'boolean',
@@ -29,21 +31,6 @@ export const GLOBALS = -10_002;
 /** The same for the registry, a table that Lua code cannot reach. */
 export const REGISTRY = -10_000;
 const HOST_FUNCTION_WORK = 10;
-
-/** Offsets in Lua's structures, in bytes. */
-const STATE_TOP = 8;
-const STATE_BASE = 12;
-const STATE_CALL = 20;
-const CALL_FUNCTION = 4;
-const CLOSURE_UPVALUE = 24;
-const VALUE_BYTES = 16;
-const VALUE_TYPE = 8;
-const STRING_HASH = 8;
-const STRING_LENGTH = 12;
-const STRING_BYTES = 16;
-const DEBUG_WHAT = 12;
-const DEBUG_SOURCE = 16;
-const DEBUG_LINE = 20;
 
 /** Takes its arguments from the stack, pushes its results and returns their number. */
 export type HostFunction = (lua: Lua) => number;
@@ -100,8 +87,8 @@ export class Lua extends Sandbox {
   }
 
   protected callHostFunction(): number {
-    const closure = this.#word(this.#word(this.#word(this.thread + STATE_CALL) + CALL_FUNCTION));
-    const run = this.#hostFunctions[this.#word(closure + CLOSURE_UPVALUE)];
+    const closure = this.word(this.word(this.word(this.thread + STATE.call) + CALL.function));
+    const run = this.#hostFunctions[this.word(closure + CLOSURE.nativeUpvalues)];
     if (run === undefined) throw memoryFault();
     this.spend(HOST_FUNCTION_WORK);
     this.dropCopies();
@@ -113,24 +100,25 @@ export class Lua extends Sandbox {
     return this.call(index, this.thread, a, b, c);
   }
 
-  #word(at: number): number {
+  /** The 32 bits at an address. */
+  word(at: number): number {
     return this.#words[at >> 2] ?? 0;
   }
 
   #slot(index: number): number {
     return index > 0
-      ? this.#word(this.thread + STATE_BASE) + (index - 1) * VALUE_BYTES
-      : this.#word(this.thread + STATE_TOP) + index * VALUE_BYTES;
+      ? this.word(this.thread + STATE.base) + (index - 1) * VALUE.bytes
+      : this.word(this.thread + STATE.top) + index * VALUE.bytes;
   }
 
   /** The number of values on the stack. */
   get top(): number {
-    return (this.#word(this.thread + STATE_TOP) - this.#word(this.thread + STATE_BASE)) >> 4;
+    return (this.word(this.thread + STATE.top) - this.word(this.thread + STATE.base)) >> 4;
   }
 
   type(index: number): number {
     this.spend(1);
-    return index > this.top ? NONE : this.#word(this.#slot(index) + VALUE_TYPE);
+    return index > this.top ? NONE : this.word(this.#slot(index) + VALUE.type);
   }
 
   typeName(index: number): string {
@@ -139,7 +127,12 @@ export class Lua extends Sandbox {
 
   /** The value of a boolean, or the address of a light userdata or of an object. */
   pointer(index: number): number {
-    return this.#word(this.#slot(index));
+    return this.word(this.#slot(index));
+  }
+
+  /** False if a table has only an array part, and so no field with a name. All such tables share one node outside the heap. */
+  hasNodes(index: number): boolean {
+    return this.word(this.pointer(index) + TABLE_FIELDS.nodes) >= layout.heap;
   }
 
   /** Returns true for a number, and for a string that converts to one. */
@@ -163,7 +156,11 @@ export class Lua extends Sandbox {
   /** The value must be a string. */
   string(index: number): string {
     const at = this.pointer(index);
-    return this.read(at + STRING_BYTES, this.#word(at + STRING_LENGTH), this.#word(at + STRING_HASH));
+    return this.read(
+      at + STRING_FIELDS.text,
+      this.word(at + STRING_FIELDS.length),
+      this.word(at + STRING_FIELDS.hash),
+    );
   }
 
   checkNumber(index: number): number {
@@ -187,7 +184,7 @@ export class Lua extends Sandbox {
   checkBytes(index: number): Uint8Array {
     if (this.type(index) !== STRING) this.do(api.luaL_checklstring, index, 0);
     const at = this.pointer(index);
-    return this.view(at + STRING_BYTES, this.#word(at + STRING_LENGTH));
+    return this.view(at + STRING_FIELDS.text, this.word(at + STRING_FIELDS.length));
   }
 
   pop(count = 1): void {
@@ -328,9 +325,9 @@ export class Lua extends Sandbox {
     this.bytes.write('Sl\0', optionsAt, 'latin1');
     this.do(api.lua_getinfo, optionsAt, at);
     return {
-      isNative: this.readTerminated(this.#word(at + DEBUG_WHAT), 2) === 'C',
-      source: this.readTerminated(this.#word(at + DEBUG_SOURCE), 1024),
-      line: this.#word(at + DEBUG_LINE),
+      isNative: this.readTerminated(this.word(at + DEBUG.what), 2) === 'C',
+      source: this.readTerminated(this.word(at + DEBUG.source), 1024),
+      line: this.word(at + DEBUG.line),
     };
   }
 

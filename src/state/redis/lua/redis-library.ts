@@ -22,6 +22,8 @@ export interface ScriptHost {
   readonly charged: ChargedScripts;
   /** False to compile the script even if it is cached, unless it is `charged`. */
   readonly usesCache: boolean;
+  /** The cluster version. */
+  readonly release: number;
   /** Returns the seed of `math.random`, which must be the same on every server. */
   seed(): number;
   /** Returns the work of the request so far in seconds, which stands in for processor time. */

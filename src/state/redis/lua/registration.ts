@@ -1,12 +1,10 @@
 /** What the code of a function library can use while it loads: `redis.register_function`, `redis.log` and a few constants. */
 import { limits } from '../../../common/limits.ts';
 import { INVALID_NAME, isValidName, sizeOfFunction, TOO_LARGE, type FunctionInfo } from '../libraries.ts';
-import { beforeNul, GLOBALS, type Lua, NIL, REGISTRY, TABLE, type Library } from './lua.ts';
+import { beforeNul, FUNCTION, GLOBALS, type Lua, NIL, REGISTRY, TABLE, type Library } from './lua.ts';
 import { fail } from './redis-library.ts';
 import { api } from './sandbox.ts';
 import { FLAGS } from './script-store.ts';
-
-const FUNCTION = 6;
 
 /** The indexes in the registry of the globals during a load, and of the callbacks by name. */
 const LOAD_GLOBALS = 1;

@@ -3,9 +3,11 @@
  * memory, so even a script that exploits a memory bug in Lua behaves the same on every server and sees
  * nothing of earlier runs. The host trusts no address that it reads from this memory.
  */
+import { writeChars } from '../../../api/redis/encoding.ts';
 import { assert } from '../../../base/assert.ts';
 import { Aborted, LimitExceeded } from '../aborted.ts';
 import {
+  BLOCK_BITS,
   DEPTH_MAX,
   EXIT_TOO_DEEP,
   layout,
@@ -19,6 +21,7 @@ type WasmFunction = (a?: number, b?: number, c?: number, d?: number) => number;
 
 interface Exports {
   readonly memory: { readonly buffer: ArrayBuffer };
+  readonly changedBlocks: { readonly buffer: ArrayBuffer };
   readonly __indirect_function_table: { grow(count: number, value: unknown): number };
   readonly hostFunction: unknown;
   readonly stackPointer: { value: number };
@@ -67,8 +70,8 @@ const FREE_NESTING = 16;
 /** The memory of a run is reported whenever it has grown by this much. */
 const MEMORY_STEP_BYTES = 64 * 1024;
 const HEAP_STEP_BYTES = 16 * 1024;
-/** Below this length, a loop copies a string faster than a call into Node.js does. */
-const SHORT_STRING_BYTES = 48;
+/** A store that begins in one block can end this far in the next. */
+const STORE_BYTES_MAX = 8;
 /** Thrown for a C `longjmp`. It is created once, because a stack trace is expensive. */
 const LONG_JUMP = /* @__PURE__ */ new Error('longjmp');
 
@@ -95,6 +98,11 @@ export abstract class Sandbox {
   readonly #exports: Exports;
   readonly #functions: (WasmFunction | undefined)[];
   readonly #recentStrings: RecentStrings;
+  /** The same memory as `bytes`, whose `fill` is slower. */
+  readonly #memory: Uint8Array;
+  /** See `BLOCK_BITS`. The other blocks below the output area are as in `#image`, or zero where that has no bytes. */
+  readonly #changedBlocks: Uint8Array;
+  #image: Image | null = null;
   #limit = 0;
   #outputAt: number;
   /** The output area is zero from here on. */
@@ -149,6 +157,8 @@ export abstract class Sandbox {
     this.#exports = exports;
     this.#functions = EXPORTED.map((name) => exports[name]);
     this.bytes = Buffer.from(exports.memory.buffer);
+    this.#memory = new Uint8Array(exports.memory.buffer);
+    this.#changedBlocks = new Uint8Array(exports.changedBlocks.buffer);
     this.#recentStrings = new RecentStrings(this.bytes);
     this.outputStart = this.#outputAt = this.#outputDirtyEnd = outputStartOf(this.bytes.length);
     this.hostFunction = exports['__indirect_function_table'].grow(1, exports.hostFunction);
@@ -235,16 +245,18 @@ export abstract class Sandbox {
     }
   }
 
-  #restore({ statics, heap }: Image): void {
-    const { bytes } = this;
-    const heapEnd = layout.heap + heap.length;
-    const dirtyEnd = this.#limit + STORE_REACH_BYTES;
-    bytes.set(statics);
-    bytes.fill(0, layout.stack, layout.heap);
-    bytes.set(heap, layout.heap);
-    if (dirtyEnd > heapEnd) bytes.fill(0, heapEnd, dirtyEnd);
+  #restore(image: Image): void {
+    const heapEnd = layout.heap + image.heap.length;
+    if (image !== this.#image) {
+      this.#markChanged(0, layout.stack);
+      this.#markChanged(layout.heap, Math.max(image.heap.length, this.#image?.heap.length ?? 0));
+      this.#image = image;
+    }
+    // The host writes its arguments, which fit into the first block, without marking them.
+    this.#changedBlocks[0] = 1;
+    this.#restoreChangedBlocks(image, Math.max(heapEnd, this.#limit + STORE_REACH_BYTES));
     this.clearOutput();
-    bytes.fill(0, this.outputStart, this.#outputDirtyEnd);
+    this.#memory.fill(0, this.outputStart, this.#outputDirtyEnd);
     this.#outputDirtyEnd = this.outputStart;
     this.#exports.limit.value = this.#limit = heapEnd + HEAP_STEP_BYTES;
     this.#exports.stackPointer.value = layout.heap;
@@ -252,6 +264,36 @@ export abstract class Sandbox {
     this.#exports.depth.value = this.#hostWork = this.#nesting = 0;
     this.#copiedBytes = this.#reportedBytes = 0;
     this.#setMemory = null;
+  }
+
+  #restoreChangedBlocks(image: Image, end: number): void {
+    const blocks = this.#changedBlocks;
+    for (let block = 0; block <= end >> BLOCK_BITS; block++) {
+      if (blocks[block] === 0) continue;
+      const from = block << BLOCK_BITS;
+      while (blocks[block] === 1) blocks[block++] = 0;
+      const to = (block << BLOCK_BITS) + STORE_BYTES_MAX;
+      this.#restorePart(image.statics, 0, from, Math.min(to, layout.heap));
+      this.#restorePart(image.heap, layout.heap, Math.max(from, layout.heap), to);
+    }
+  }
+
+  /** Restores a range of addresses from bytes that belong at `start`, and are followed by zeros. */
+  #restorePart(bytes: Uint8Array, start: number, from: number, to: number): void {
+    const copiedTo = Math.max(from, Math.min(to, start + bytes.length));
+    if (from < copiedTo) this.#memory.set(bytes.subarray(from - start, copiedTo - start), from);
+    if (copiedTo < to) this.#memory.fill(0, copiedTo, to);
+  }
+
+  #markChanged(at: number, length: number): void {
+    for (let block = at >> BLOCK_BITS; block <= (at + length) >> BLOCK_BITS; block++)
+      this.#changedBlocks[block] = 1;
+  }
+
+  /** Call this before the host writes to the heap. */
+  #beginWrite(at: number, length: number): void {
+    this.#checkRange(at, length);
+    this.#markChanged(at, length);
   }
 
   /** Enters one level of recursion in a host function. Returns false if the depth does not allow it. */
@@ -302,7 +344,7 @@ export abstract class Sandbox {
   }
 
   #copy(to: number, from: number, length: number): void {
-    this.#checkRange(to, length);
+    this.#beginWrite(to, length);
     if (from < 0 || from + length > this.bytes.length) throw memoryFault();
     this.spend(Math.floor(length / BYTES_COPIED_PER_WORK));
     this.bytes.copyWithin(to, from, from + length);
@@ -310,7 +352,7 @@ export abstract class Sandbox {
 
   /** Sets bits in a byte of the heap. */
   protected setBits(at: number, bits: number): void {
-    this.#checkRange(at, 1);
+    this.#beginWrite(at, 1);
     this.bytes[at] = (this.bytes[at] ?? 0) | bits;
   }
 
@@ -351,7 +393,7 @@ export abstract class Sandbox {
 
   /** Converts a number to a string for Lua. C's `sprintf` is slow here, because it emulates 128-bit floats. */
   #formatNumberAt(to: number, valueAt: number): void {
-    this.#checkRange(to, 32);
+    this.#beginWrite(to, 32);
     this.#checkRange(valueAt, 8);
     const value = this.bytes.readDoubleLE(valueAt);
     this.spend(10 * CROSSING_WORK);
@@ -390,9 +432,6 @@ export abstract class Sandbox {
   }
 
   append(text: string): void {
-    const { bytes } = this;
-    const at = this.reserve(text.length);
-    if (text.length >= SHORT_STRING_BYTES) bytes.write(text, at, 'latin1');
-    else for (let i = 0; i < text.length; i++) bytes[at + i] = text.charCodeAt(i);
+    writeChars(this.bytes, this.reserve(text.length), text);
   }
 }

@@ -1,4 +1,5 @@
 /** Scripts whose replies are compared with those of Redis, and between engines with different pasts. */
+import { RELEASE } from '#dist/common/releases.js';
 import type { Prng } from '#dist/base/prng.js';
 import { encodeReply, RedisError } from '#dist/api/redis/reply.js';
 import { Aborted } from '#dist/state/redis/aborted.js';
@@ -31,6 +32,7 @@ export function outcomeOf(
     compiled: () => undefined,
     charged,
     usesCache: true,
+    release: RELEASE,
     seed: () => 1,
     workSeconds: () => 0,
   };
