@@ -116,10 +116,7 @@ export class ClusterRelease {
       store.checkpoint();
     } else {
       machine.load();
-      logger.info(
-        { release: this.current },
-        'migrated the data of an earlier version: serving clients once the leader has too',
-      );
+      logger.info({ release: this.current }, 'migrated the data of an earlier version');
     }
   }
 
