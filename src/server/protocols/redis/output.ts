@@ -5,9 +5,6 @@ import type { ConnectionStream } from '../../listeners/client-connection.ts';
 import type { FlowControl } from '../../listeners/flow-control.ts';
 import type { RedisSetup } from './redis-client.ts';
 
-/** A native copy is faster than a loop from about this length. */
-const LOOP_CHARS_MAX = 24;
-
 /** What the unread messages of a subscriber can exceed. `connectionBuffers` is the server's memory. */
 export type BacklogLimit = 'redisSubscriberBytesMax' | 'redisSubscriberSoftBytesMax' | 'connectionBuffers';
 
@@ -105,8 +102,7 @@ export class Output extends ReplyBuffer {
     if (text === '') return;
     this.#text = '';
     this.reserve(text.length);
-    if (text.length <= LOOP_CHARS_MAX) this.text(text);
-    else this.longText(text);
+    this.longText(text);
   }
 
   #transmit(bytes: Uint8Array): void {

@@ -28,7 +28,7 @@ export const TURN_MS_MAX = 2;
 /** The loop that advances a pipeline. A step that completes later restarts it. */
 export interface Driver {
   readonly isRunning: boolean;
-  /** With `sharesTurn`, the replies to other clients are being built in the same loop. */
+  /** With `sharesTurn`, more replies to this or other clients may follow in the same turn, so small ones can wait for its end. */
   run(sharesTurn?: boolean): void;
   /** Drops all remaining commands, and closes the connection after the replies so far. */
   end(): void;

@@ -56,7 +56,7 @@ export class Activity implements Subjects {
   peers: ActivityPeers;
   /** The duration of the slowest request since `begin`. */
   executionMs = 0;
-  /** When the last read ended. */
+  /** When the last read of any client ended. Directly after its own read, a caller can use this instead of the clock. */
   lastReadMs = 0;
   readonly #clock: Clock;
   readonly #storedScript: StoredScriptOf;
