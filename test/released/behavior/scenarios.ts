@@ -584,10 +584,12 @@ function limitCaches(log: RecordedLog): void {
 function callFunctions(log: RecordedLog): void {
   const library = `#!lua name=counters
     local calls = 0
-    local function write() calls = calls + 1 redis.call('incr', 'n') return calls end
+    local function write() redis.call('incr', 'n') return 1 end
+    redis.register_function('count', function() calls = calls + 1 return calls end)
     redis.register_function('write', write)
     redis.register_function{function_name = 'waived', flags = {'allow-oom'}, callback = write}`;
   assert.match(run(log, ['function', 'load', library]), /counters/);
+  run(log, 'fcall count 0');
   assert.match(run(log, 'fcall write 0; flushall; script flush; fcall write 0'), /:1/);
   for (const result of ['tostring(os.clock())', "redis.call('wait', 1, 0)", "redis.call('waitaof', 0, 0, 0)"])
     assert.match(run(log, ['eval', `return ${result}`, 0]), /^ok \d+ [^-]/);

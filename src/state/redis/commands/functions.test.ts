@@ -23,15 +23,18 @@ function loaded(): Redis {
 const libraryWith = (body: string): string => `#!lua name=changing
 local calls, flag, text, unset = 0, true, 'a', nil
 local list, map, empty = { 1, 2, 3 }, { inner = { count = 0 }, [{ 1 }] = 'a table as a key' }, {}
+local long = ('a'):rep(300)
 local words = ('a b'):gmatch('%a')
 local function counter() local hidden = 0 return function() hidden = hidden + 1 return hidden end end
 local helpers = { next = counter() }
 redis.register_function('run', function() redis.call('incr', 'n') ${body} end)`;
 
 const CHANGES = {
-  calls: ['calls = calls + 1', 'calls = 2^-1074', 'calls = 1 error("failed")'],
+  calls: ['calls = calls + 1', 'calls = 2^-1074'],
   flag: ['flag = false'],
   text: ["text = text .. 'b'"],
+  // The new string gets the address of the old one.
+  long: ["long = nil collectgarbage() long = ('b'):rep(300)"],
   unset: ['unset = unset or {}'],
   list: ['list[2] = 0', 'list[#list + 1] = 4', 'table.remove(list)', 'setmetatable(list, {})'],
   map: [
@@ -62,6 +65,8 @@ test('a function can read the variables of its library, and change them if it re
     'local calls = calls calls = calls + 1',
     "flag, text, map.inner.count = 1 < 2, ('A'):lower(), 0",
     'calls = 5 list[1] = 5 calls = 0 list[1] = 1',
+    'empty.absent = nil for i = 1, 50 do map[i] = i end for i = 1, 50 do map[i] = nil end',
+    'table.insert(list, 4) table.insert(empty, 1) table.remove(empty) table.remove(list)',
     'local own = counter() own() for _ in pairs(map) do end',
     'for i = 1, 20000 do local _ = { i } end collectgarbage()',
   ]) {
@@ -69,6 +74,25 @@ test('a function can read the variables of its library, and change them if it re
     assert.deepEqual(redis.block(['fcall run 0', 'fcall run 0']), [3, 3], body);
     checkSaved(redis.opened);
   }
+});
+
+test('the error of a function that has changed a variable includes its own failure', () => {
+  const redis = new Redis();
+  redis.call('function', 'load', libraryWith('calls = 1 error("no such job")'));
+  assertError(redis.call('fcall', 'run', 0), /changed 'calls'.* also failed: .*no such job/);
+});
+
+test('comparing the variables of a library is charged', () => {
+  const library = `#!lua name=large
+    local tables = {} for i = 1, 20000 do tables[i] = {} end
+    redis.register_function('clock', function() return tostring(os.clock()), tables end)`;
+  const workOfCall = (release: number): number => {
+    const redis = new Redis({}, release);
+    redis.call('function', 'load', library);
+    const [first, second] = redis.block(['fcall clock 0', 'fcall clock 0']) as string[];
+    return Number(second) - Number(first);
+  };
+  assert.ok(workOfCall(7) > 5 * workOfCall(6));
 });
 
 test('at cluster version 6, each call starts with the variables as the library left them', () => {

@@ -4,7 +4,7 @@ import { DEFAULT_SETTINGS } from '../../../api/settings.ts';
 import { checkSaved } from '#test/support/state/kv.js';
 import { namespaces, prefixRange } from '../../format/namespaces.ts';
 import { sha1Of } from '../lua/script-store.ts';
-import { assertError, Redis, type Parsed } from '#test/support/state/redis/redis.js';
+import { assertError, Redis, replyOf, type Parsed } from '#test/support/state/redis/redis.js';
 import { largeCase } from '#test/support/full.js';
 
 const exists = (redis: Redis, ...sources: string[]): Parsed =>
@@ -150,4 +150,15 @@ test('a script has the permissions of its caller', () => {
   assertError(redis.call('eval', `redis.call('select', 1) redis.call('set', 'own:a', 1)`, 0), /ACL failure/);
   assertError(redis.call('eval', 'return 1', 1, 'secret'), /^NOPERM/);
   assertError(redis.call('script', 'flush'), /^NOPERM/);
+});
+
+test('tables without fields make a reply cheaper from cluster version 7, and give the same one', () => {
+  const tables =
+    "local t = {} for i = 1, 100 do t[i] = { i, {} } end return { t, { ok = 'fine' }, { 1, x = 2 } }";
+  const [before, now] = [6, 7].map((release) => {
+    const commands = [tables, 'return tostring(os.clock())'].map((source) => ['eval', source, '0']);
+    return replyOf(new Redis({}, release).send({ commands, watched: [] })) as [unknown, string];
+  });
+  assert.deepEqual(now![0], before![0]);
+  assert.ok(Number(now![1]) < Number(before![1]));
 });

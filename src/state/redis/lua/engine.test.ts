@@ -39,7 +39,7 @@ test('the WebAssembly file is the one that wrote the logs of release 3', () => {
 });
 
 test('the instrumented module has not changed, which could change the results of scripts', () => {
-  assert.equal(createHash('sha1').update(wasm).digest('hex'), '31f7c81b696faa9745dd0f6b16ab92f45494c748');
+  assert.equal(createHash('sha1').update(wasm).digest('hex'), '2b05b78423a1e01f4184867743b587430d79fdcd');
 });
 
 test('replies and work do not depend on what an engine has run or cached', () => {

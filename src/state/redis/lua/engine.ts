@@ -120,7 +120,7 @@ export class LuaEngine {
         const changed = supports(release, 'constantLibraries')
           ? compiled.variables?.changedIn(lua)
           : undefined;
-        if (changed !== undefined) throw changedLibrary(script.sha, changed);
+        if (changed !== undefined) throw changedLibrary(script.sha, changed, run.failure);
         if (isOk) return popReply(lua, { resp: run.resp, release });
         if (run.failure === null) {
           const message = beforeNul(lua.stringOrNull(-1) ?? 'execution failure').slice(0, 100);
@@ -300,10 +300,11 @@ export class LuaEngine {
   }
 }
 
-const changedLibrary = (name: string, variable: string): Aborted =>
+const changedLibrary = (name: string, variable: string, failure: Run['failure']): Aborted =>
   new Aborted(
     `ERR the function ${name} changed '${variable}', a local variable of its library, so the request was not executed: ` +
-      'kvraft cannot keep such a change for later calls. Declare the variable inside the function, or keep its value in a key',
+      'kvraft cannot keep such a change for later calls. Declare the variable inside the function, or keep its value in a key' +
+      (failure === null ? '' : `. The function also failed: ${failure.message}`),
   );
 
 /** Applies to the table on top of the stack. */

@@ -3,7 +3,7 @@
  *
  * - spends one unit of fuel per loop iteration and call, and asks the host for more when it runs out;
  * - limits the depth of calls and the size of the C stack;
- * - traps on a store at or above `limit`, and marks the block of any other in a second memory, so that the host knows what a run has changed;
+ * - traps on a store at or above `limit`, and marks the block of any other, so that the host knows what a run has changed;
  * - gives every computed NaN the same bits.
  *
  * The input is one file with a known checksum. Function indexes and offsets in this module refer to that
@@ -28,12 +28,12 @@ export const layout = {
   heap: 128 * KIB,
 } as const;
 
-/** The last third of the memory is the output area, in which the host builds strings. The module can only read them. */
+/** The last third of the memory before the marks is the output area, in which the host builds strings. The module can only read them. */
 export const outputStartOf = (memoryBytes: number): number => (memoryBytes / 3) * 2;
 
 /** A store changes memory at most this far beyond the address that was compared with `limit`. */
 export const STORE_REACH_BYTES = 9 * KIB;
-/** The second memory has one byte for each block of 2 ** this many bytes. It is 1 if a store has begun in the block. */
+/** The marks follow the output area, with one byte for each block of 2 ** this many bytes. It is 1 if a store has begun in the block. */
 export const BLOCK_BITS = 10;
 /** This many frames take less than half of the stack of V8, whose own limit is not deterministic. */
 export const DEPTH_MAX = 2100;
@@ -67,7 +67,7 @@ const func = {
   sprintf: 498,
   sbrk: 534,
 } as const;
-const globals = { stackPointer: 0, fuel: 4, depth: 5, limit: 6 } as const;
+const globals = { stackPointer: 0, fuel: 4, depth: 5, limit: 6, marksStart: 7 } as const;
 
 // prettier-ignore
 const op = {
@@ -85,8 +85,6 @@ const section = { type: 1, function: 3, memory: 5, global: 6, export: 7, code: 1
 const TEMPORARIES = [type.i32, type.i32, type.i64, type.f32, type.f64];
 /** For each store instruction, the temporary that can hold its value. */
 const TEMPORARY_OF_STORE = [1, 2, 3, 4, 1, 1, 2, 2, 2];
-/** The operands of a store to the second memory: a flag in the alignment, the memory's index, and no offset. */
-const IN_SECOND_MEMORY = [0x40, 1, 0];
 /** The NaN that x86-64 computes, so that `0/0` prints as it does in Redis there. */
 export const NAN_BYTES = [0, 0, 0, 0, 0, 0, 0xf8, 0xff];
 
@@ -237,12 +235,12 @@ interface Signature {
   readonly result: number;
 }
 
-/** The code that the rewrite inserts. It depends only on the index of a function's first temporary. */
-function insertionsFor(firstTemporary: number) {
+/** The code that the rewrite inserts. In one module, it depends only on the index of a function's first temporary. */
+function insertionsFor(firstTemporary: number, marksStart: number) {
   const local = (code: number, temporary: number): Code => [code, ...leb(firstTemporary + temporary)];
   const exitIfTrue = when(...constant(EXIT_TOO_DEEP), ...call(func.exit), op.unreachable);
   const checkAddress = [...local(op.tee, 0), op.globalGet, globals.limit, op.geU, ...when(op.unreachable)];
-  const markBlock = [op.add, op.i32, BLOCK_BITS, op.shrU, op.i32, 1, op.store8, ...IN_SECOND_MEMORY];
+  const markBlock = [op.add, op.i32, BLOCK_BITS, op.shrU, op.i32, 1, op.store8, 0, ...leb(marksStart)];
   return {
     temporaries: TEMPORARIES.flatMap((temporary) => [1, temporary]),
     spendFuel: [
@@ -272,6 +270,11 @@ class CodeRewriter {
   /** The instructions of the current function. */
   readonly #out = new Uint8Array(FUNCTION_BYTES_MAX);
   #length = 0;
+  readonly #marksStart: number;
+
+  constructor(marksStart: number) {
+    this.#marksStart = marksStart;
+  }
 
   /** Returns the parts of a function's entry in the code section. */
   rewrite(index: number, body: Uint8Array, { parameterCount, result }: Signature): Uint8Array[] {
@@ -280,7 +283,7 @@ class CodeRewriter {
     const groupsAt = header.at;
     let firstTemporary = parameterCount;
     for (let group = 0; group < groupCount; group++, header.byte()) firstTemporary += header.leb();
-    const inserted = (this.#insertions[firstTemporary] ??= insertionsFor(firstTemporary));
+    const inserted = (this.#insertions[firstTemporary] ??= insertionsFor(firstTemporary, this.#marksStart));
     const isLeaf = this.#rewriteBody(patchesOf(index).reduce(patch, body.subarray(header.at)), inserted);
     if (!isLeaf) this.#write(count(globals.depth, op.sub, depthOf(index)));
     this.#write([op.end]);
@@ -350,6 +353,8 @@ function extend(reader: Reader, entries: readonly Code[]): Code {
 export function instrument(original: Uint8Array, pulse: () => void, scriptBytesMax: number): Uint8Array {
   const file = new Reader(original);
   const parts = [file.take(8)];
+  const pages = 3 * Math.ceil(scriptBytesMax / (2 * PAGE_BYTES));
+  const marksStart = pages * PAGE_BYTES;
   let types: Signature[] = [];
   let signatures: (Signature | undefined)[] = [];
   while (!file.isDone) {
@@ -367,21 +372,22 @@ export function instrument(original: Uint8Array, pulse: () => void, scriptBytesM
       content = Uint8Array.from(extend(new Reader(content), [[CALL_INDIRECT_TYPE]]));
     } else if (id === section.memory) {
       // The size is fixed, because growth would detach the buffer. Untouched pages cost nothing.
-      const pages = 3 * Math.ceil(scriptBytesMax / (2 * PAGE_BYTES));
-      const fixed = (count: number): Code => [1, ...leb(count), ...leb(count)];
-      content = Uint8Array.from([2, ...fixed(pages), ...fixed(Math.ceil(pages / 2 ** BLOCK_BITS))]);
+      const size = leb(pages + Math.ceil(pages / 2 ** BLOCK_BITS));
+      content = Uint8Array.from([1, 1, ...size, ...size]);
     } else if (id === section.global) {
       const mutable = [type.i32, 1, op.i32, 0, op.end];
-      content = Uint8Array.from(extend(reader, [mutable, mutable, mutable]));
+      content = Uint8Array.from(
+        extend(reader, [mutable, mutable, mutable, [type.i32, 0, ...constant(marksStart), op.end]]),
+      );
     } else if (id === section.export) {
       const entry = (name: string, kind: number, index: number): Code =>
         sized([...Buffer.from(name)]).concat(kind, leb(index));
       const entries = Object.entries(globals).map(([name, index]) => entry(name, 3, index));
       entries.push(entry('hostFunction', 0, func.hostFunction), entry('sprintf', 0, func.sprintf));
-      entries.push(entry('callIndirect', 0, IMPORT_COUNT + signatures.length), entry('changedBlocks', 2, 1));
+      entries.push(entry('callIndirect', 0, IMPORT_COUNT + signatures.length));
       content = Uint8Array.from(extend(reader, entries));
     } else if (id === section.code) {
-      const rewriter = new CodeRewriter();
+      const rewriter = new CodeRewriter(marksStart);
       const bodies = reader.list((index) => {
         const signature = signatures[index];
         assert(signature !== undefined, 'every function has a signature');

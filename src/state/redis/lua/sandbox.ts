@@ -21,13 +21,13 @@ type WasmFunction = (a?: number, b?: number, c?: number, d?: number) => number;
 
 interface Exports {
   readonly memory: { readonly buffer: ArrayBuffer };
-  readonly changedBlocks: { readonly buffer: ArrayBuffer };
   readonly __indirect_function_table: { grow(count: number, value: unknown): number };
   readonly hostFunction: unknown;
   readonly stackPointer: { value: number };
   readonly fuel: { value: number };
   readonly depth: { value: number };
   readonly limit: { value: number };
+  readonly marksStart: { readonly value: number };
 }
 
 /** The declarations of Node.js do not include WebAssembly. */
@@ -156,9 +156,10 @@ export abstract class Sandbox {
     const { exports } = new WebAssembly.Instance(module, { env: imports, wasi_snapshot_preview1: imports });
     this.#exports = exports;
     this.#functions = EXPORTED.map((name) => exports[name]);
-    this.bytes = Buffer.from(exports.memory.buffer);
-    this.#memory = new Uint8Array(exports.memory.buffer);
-    this.#changedBlocks = new Uint8Array(exports.changedBlocks.buffer);
+    const { buffer } = exports.memory;
+    this.bytes = Buffer.from(buffer, 0, exports.marksStart.value);
+    this.#memory = new Uint8Array(buffer, 0, this.bytes.length);
+    this.#changedBlocks = new Uint8Array(buffer, this.bytes.length);
     this.#recentStrings = new RecentStrings(this.bytes);
     this.outputStart = this.#outputAt = this.#outputDirtyEnd = outputStartOf(this.bytes.length);
     this.hostFunction = exports['__indirect_function_table'].grow(1, exports.hostFunction);
@@ -283,6 +284,14 @@ export abstract class Sandbox {
     const copiedTo = Math.max(from, Math.min(to, start + bytes.length));
     if (from < copiedTo) this.#memory.set(bytes.subarray(from - start, copiedTo - start), from);
     if (copiedTo < to) this.#memory.fill(0, copiedTo, to);
+  }
+
+  /** False if the current run has written to none of these bytes of the heap. */
+  mayHaveChanged(at: number, length: number): boolean {
+    this.#checkRange(at, length);
+    for (let block = (at - STORE_BYTES_MAX) >> BLOCK_BITS; block <= (at + length) >> BLOCK_BITS; block++)
+      if (this.#changedBlocks[block] === 1) return true;
+    return false;
   }
 
   #markChanged(at: number, length: number): void {

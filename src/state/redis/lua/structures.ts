@@ -9,7 +9,14 @@ export const VALUE = { type: 8, bytes: 16 } as const;
 /** `TString` */
 export const STRING_FIELDS = { hash: 8, length: 12, text: 16 } as const;
 /** `Table` */
-export const TABLE_FIELDS = { nodeBits: 7, metatable: 8, array: 12, nodes: 16, arrayLength: 28 } as const;
+export const TABLE_FIELDS = {
+  nodeBits: 7,
+  metatable: 8,
+  array: 12,
+  nodes: 16,
+  arrayLength: 28,
+  bytes: 32,
+} as const;
 /** `Node`, which starts with its value. */
 export const NODE = { key: 16, bytes: 32 } as const;
 /** `Closure` */

@@ -1,0 +1,148 @@
+import { layout, MARKED_OFFSET, READ_ONLY_BIT } from './instrument.ts';
+import { FUNCTION, NIL, NUMBER, STRING } from './lua.ts';
+import { memoryFault } from './sandbox.ts';
+import { CLOSURE, NODE, PROTOTYPE, STRING_FIELDS, TABLE_FIELDS, UPVALUE, VALUE } from './structures.ts';
+
+/** A variable of a closure: the addresses of its value and, unless the function is native, of its name. */
+interface Upvalue {
+  readonly value: number;
+  readonly name: number | null;
+}
+
+/** Reads Lua's objects from an image or from the running interpreter, without calling it. All arguments are addresses, which it does not trust. */
+export class Heap {
+  readonly #view: DataView;
+  readonly #start: number;
+
+  /** `start` is the address of the first byte. */
+  constructor(bytes: Uint8Array, start: number) {
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    this.#start = start;
+  }
+
+  word(at: number): number {
+    return this.#view.getInt32(this.#offsetOf(at, 4), true);
+  }
+
+  typeAt(value: number): number {
+    return this.word(value + VALUE.type);
+  }
+
+  metatableOf(table: number): number {
+    return this.word(table + TABLE_FIELDS.metatable);
+  }
+
+  isReadOnly(table: number): boolean {
+    return (this.#byte(table + MARKED_OFFSET) & READ_ONLY_BIT) !== 0;
+  }
+
+  textOf(string: number, bytesMax: number): string {
+    const length = Math.min(this.word(string + STRING_FIELDS.length), bytesMax);
+    return String.fromCharCode(
+      ...Array.from({ length }, (_, at) => this.#byte(string + STRING_FIELDS.text + at)),
+    );
+  }
+
+  upvaluesOf(closure: number): Upvalue[] {
+    const length = this.#byte(closure + CLOSURE.upvalueCount);
+    if (this.#byte(closure + CLOSURE.isNative) !== 0)
+      return Array.from({ length }, (_, at) => ({
+        value: closure + CLOSURE.nativeUpvalues + at * VALUE.bytes,
+        name: null,
+      }));
+    const names = this.word(this.word(closure + CLOSURE.prototype) + PROTOTYPE.upvalueNames);
+    return Array.from({ length }, (_, at) => ({
+      value: this.word(this.word(closure + CLOSURE.upvalues + 4 * at) + UPVALUE.value),
+      name: this.word(names + 4 * at),
+    }));
+  }
+
+  /** Whether another heap has the same value at this address. Tables are compared by their addresses only. */
+  hasSameValueAs(other: Heap, value: number): boolean {
+    const type = this.typeAt(value);
+    if (type !== other.typeAt(value)) return false;
+    return (
+      type === NIL ||
+      (this.word(value) === other.word(value) && this.#detailOf(value) === other.#detailOf(value))
+    );
+  }
+
+  /** Visits the keys and values of a table, including its unused slots, until `visit` returns false. */
+  everyValueOf(table: number, visit: (value: number) => boolean): boolean {
+    return this.#everySlotOf(
+      table,
+      (value, key) => visit(value) && (key === null || this.typeAt(value) === NIL || visit(key)),
+    );
+  }
+
+  /** Returns a text for each entry of a table, which does not depend on where the table stores it. */
+  entriesOf(table: number, onSlot: () => void): Set<string> {
+    const entries = new Set<string>();
+    const textAt = (value: number): string =>
+      this.typeAt(value) === NUMBER
+        ? String(this.#view.getFloat64(this.#offsetOf(value, 8), true))
+        : `${this.typeAt(value)}:${this.word(value)}:${this.#detailOf(value)}`;
+    let position = 0;
+    this.#everySlotOf(table, (value, key) => {
+      onSlot();
+      position++;
+      if (this.typeAt(value) !== NIL)
+        entries.add(`${key === null ? position : textAt(key)} ${textAt(value)}`);
+      return true;
+    });
+    return entries;
+  }
+
+  /** Whether `test` accepts one of the ranges of memory that a table consists of. */
+  somePartOf(table: number, test: (at: number, bytes: number) => boolean): boolean {
+    const length = this.word(table + TABLE_FIELDS.arrayLength);
+    const count = this.#nodeCountOf(table);
+    return (
+      test(table, TABLE_FIELDS.bytes) ||
+      (length > 0 && test(this.word(table + TABLE_FIELDS.array), length * VALUE.bytes)) ||
+      (count > 0 && test(this.word(table + TABLE_FIELDS.nodes), count * NODE.bytes))
+    );
+  }
+
+  /** Visits the array part, whose slots have no key, and then the nodes. */
+  #everySlotOf(table: number, visit: (value: number, key: number | null) => boolean): boolean {
+    const array = this.word(table + TABLE_FIELDS.array);
+    const length = this.word(table + TABLE_FIELDS.arrayLength);
+    for (let at = 0; at < length; at++) if (!visit(array + at * VALUE.bytes, null)) return false;
+    const nodes = this.word(table + TABLE_FIELDS.nodes);
+    const end = nodes + this.#nodeCountOf(table) * NODE.bytes;
+    for (let node = nodes; node < end; node += NODE.bytes) if (!visit(node, node + NODE.key)) return false;
+    return true;
+  }
+
+  /** See `Lua.hasNodes`. */
+  #nodeCountOf(table: number): number {
+    return this.word(table + TABLE_FIELDS.nodes) < layout.heap
+      ? 0
+      : 2 ** this.#byte(table + TABLE_FIELDS.nodeBits);
+  }
+
+  /** The second half of a number. For a string or a function, this distinguishes it from a later one at the same address. */
+  #detailOf(value: number): number {
+    const type = this.typeAt(value);
+    if (type === NUMBER) return this.word(value + 4);
+    const object = this.word(value);
+    if (type === STRING) return this.word(object + STRING_FIELDS.hash);
+    if (type !== FUNCTION) return 0;
+    let hash = this.word(object + CLOSURE.prototype);
+    const count = this.#byte(object + CLOSURE.isNative) === 0 ? this.#byte(object + CLOSURE.upvalueCount) : 0;
+    for (let at = 0; at < count; at++)
+      hash = (Math.imul(hash, 31) + this.word(object + CLOSURE.upvalues + 4 * at)) | 0;
+    return hash;
+  }
+
+  #byte(at: number): number {
+    return this.#view.getUint8(this.#offsetOf(at, 1));
+  }
+
+  #offsetOf(at: number, bytes: number): number {
+    const offset = at - this.#start;
+    if (offset < 0 || offset + bytes > this.#view.byteLength) throw memoryFault();
+    return offset;
+  }
+}
