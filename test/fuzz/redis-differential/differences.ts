@@ -175,7 +175,7 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'A script can call only the data commands, PUBLISH, PUBSUB, PING, ECHO, SELECT, TIME, WAIT, WAITAOF and INFO. There, WAIT and WAITAOF report no replicas, and INFO has only a few fields that all servers share, such as `role` and `maxmemory`, and no `run_id` or statistics. Its `redis_version` is always 7.2.0, whatever `redisVersion` says.',
   },
   Functions: {
-    text: 'Each call finds the local variables of its library as they were after FUNCTION LOAD. FUNCTION STATS never shows a running function, and FUNCTION KILL has nothing to do. If several libraries of FUNCTION RESTORE collide, the error can name another one.',
+    text: 'A function that changes a local variable of its library fails. FUNCTION STATS never shows a running function, and FUNCTION KILL has nothing to do. If several libraries of FUNCTION RESTORE collide, the error can name another one.',
     masks: (name) =>
       name === 'function|restore' &&
       ((reply) => ({ ...reply, text: reply.text.replace(/^ERR Library \w+/, '') })),
