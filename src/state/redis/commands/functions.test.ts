@@ -23,6 +23,7 @@ function loaded(): Redis {
 const libraryWith = (body: string): string => `#!lua name=changing
 local calls, flag, text, unset = 0, true, 'a', nil
 local list, map, empty = { 1, 2, 3 }, { inner = { count = 0 }, [{ 1 }] = 'a table as a key' }, {}
+local zeros = { 0 }
 local long = ('a'):rep(300)
 local words = ('a b'):gmatch('%a')
 local function counter() local hidden = 0 return function() hidden = hidden + 1 return hidden end end
@@ -42,8 +43,12 @@ const CHANGES = {
     'map.outer, map.inner = map.inner, nil',
     "for key in pairs(map) do if key ~= 'inner' then key[1] = 2 end end",
   ],
+  zeros: ['zeros[1] = -1 * zeros[1]'],
   empty: ["rawset(empty, 'a', 1)", 'empty[1] = 1'],
   hidden: ['helpers.next()'],
+  helpers: [
+    'helpers.next = nil collectgarbage() local k = {} for i = 1, 500 do k[i] = ("x"):rep(i % 40) .. i end',
+  ],
   '(an iterator)': ['words()'],
 };
 
@@ -67,6 +72,7 @@ test('a function can read the variables of its library, and change them if it re
     'calls = 5 list[1] = 5 calls = 0 list[1] = 1',
     'empty.absent = nil for i = 1, 50 do map[i] = i end for i = 1, 50 do map[i] = nil end',
     'table.insert(list, 4) table.insert(empty, 1) table.remove(empty) table.remove(list)',
+    "long = long:upper() collectgarbage() local k = {} for i = 1, 9 do k[i] = ('x'):rep(299) .. i end long = long:lower()",
     'local own = counter() own() for _ in pairs(map) do end',
     'for i = 1, 20000 do local _ = { i } end collectgarbage()',
   ]) {
@@ -74,6 +80,18 @@ test('a function can read the variables of its library, and change them if it re
     assert.deepEqual(redis.block(['fcall run 0', 'fcall run 0']), [3, 3], body);
     checkSaved(redis.opened);
   }
+});
+
+test('new keys are noticed wherever the larger table is allocated', () => {
+  const redis = new Redis();
+  for (let freedBytes = 100; freedBytes <= 1_500; freedBytes += 100)
+    for (const keys of [2, 4, 8]) {
+      const library = `#!lua name=grown
+        local t = { [0] = 1 } local freed = ('x'):rep(${freedBytes}) freed = nil
+        redis.register_function('grow', function() for i = 1, ${keys} do t['k' .. i] = i end end)`;
+      redis.call('function', 'load', 'replace', library);
+      assertError(redis.call('fcall', 'grow', 0), /changed 't'/);
+    }
 });
 
 test('the error of a function that has changed a variable includes its own failure', () => {

@@ -1,7 +1,15 @@
+import { textOfPart } from '../../../base/byte-strings.ts';
 import { layout, MARKED_OFFSET, READ_ONLY_BIT } from './instrument.ts';
 import { FUNCTION, NIL, NUMBER, STRING } from './lua.ts';
 import { memoryFault } from './sandbox.ts';
 import { CLOSURE, NODE, PROTOTYPE, STRING_FIELDS, TABLE_FIELDS, UPVALUE, VALUE } from './structures.ts';
+
+/** The costs of a read, and of describing an entry of a table. */
+const WORK = { read: 2, entry: 80 } as const;
+/** A longer string is identified by its address. */
+const COMPARED_BYTES_MAX = 1_024;
+
+const SLOT_FIELDS = [TABLE_FIELDS.array, TABLE_FIELDS.arrayLength, TABLE_FIELDS.nodes];
 
 /** A variable of a closure: the addresses of its value and, unless the function is native, of its name. */
 interface Upvalue {
@@ -11,13 +19,17 @@ interface Upvalue {
 
 /** Reads Lua's objects from an image or from the running interpreter, without calling it. All arguments are addresses, which it does not trust. */
 export class Heap {
+  readonly #bytes: Uint8Array;
   readonly #view: DataView;
   readonly #start: number;
+  readonly #spend: (work: number) => void;
 
-  /** `start` is the address of the first byte. */
-  constructor(bytes: Uint8Array, start: number) {
+  /** `start` is the address of the first byte. `spend` receives the work of each read. */
+  constructor(bytes: Uint8Array, start: number, spend = (_work: number): void => undefined) {
+    this.#bytes = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     this.#start = start;
+    this.#spend = spend;
   }
 
   word(at: number): number {
@@ -38,9 +50,8 @@ export class Heap {
 
   textOf(string: number, bytesMax: number): string {
     const length = Math.min(this.word(string + STRING_FIELDS.length), bytesMax);
-    return String.fromCharCode(
-      ...Array.from({ length }, (_, at) => this.#byte(string + STRING_FIELDS.text + at)),
-    );
+    const offset = this.#offsetOf(string + STRING_FIELDS.text, length);
+    return textOfPart(this.#bytes, offset, offset + length);
   }
 
   upvaluesOf(closure: number): Upvalue[] {
@@ -61,10 +72,22 @@ export class Heap {
   hasSameValueAs(other: Heap, value: number): boolean {
     const type = this.typeAt(value);
     if (type !== other.typeAt(value)) return false;
-    return (
-      type === NIL ||
-      (this.word(value) === other.word(value) && this.#detailOf(value) === other.#detailOf(value))
-    );
+    if (type === NIL) return true;
+    return this.word(value) === other.word(value)
+      ? this.#detailOf(value) === other.#detailOf(value)
+      : type === STRING && this.#describe(value) === other.#describe(value);
+  }
+
+  /** Whether another heap has the same entries in the table at this address. */
+  hasSameTableAs(other: Heap, table: number): boolean {
+    if (this.metatableOf(table) !== other.metatableOf(table)) return false;
+    const hasSameSlots =
+      SLOT_FIELDS.every((field) => this.word(table + field) === other.word(table + field)) &&
+      this.#nodeCountOf(table) === other.#nodeCountOf(table);
+    if (hasSameSlots && this.everyValueOf(table, (value) => this.hasSameValueAs(other, value))) return true;
+    // Adding a key can move all entries, even if the key is removed again.
+    const [entries, others] = [this.#entriesOf(table), other.#entriesOf(table)];
+    return entries.size === others.size && entries.isSubsetOf(others);
   }
 
   /** Visits the keys and values of a table, including its unused slots, until `visit` returns false. */
@@ -73,24 +96,6 @@ export class Heap {
       table,
       (value, key) => visit(value) && (key === null || this.typeAt(value) === NIL || visit(key)),
     );
-  }
-
-  /** Returns a text for each entry of a table, which does not depend on where the table stores it. */
-  entriesOf(table: number, onSlot: () => void): Set<string> {
-    const entries = new Set<string>();
-    const textAt = (value: number): string =>
-      this.typeAt(value) === NUMBER
-        ? String(this.#view.getFloat64(this.#offsetOf(value, 8), true))
-        : `${this.typeAt(value)}:${this.word(value)}:${this.#detailOf(value)}`;
-    let position = 0;
-    this.#everySlotOf(table, (value, key) => {
-      onSlot();
-      position++;
-      if (this.typeAt(value) !== NIL)
-        entries.add(`${key === null ? position : textAt(key)} ${textAt(value)}`);
-      return true;
-    });
-    return entries;
   }
 
   /** Whether `test` accepts one of the ranges of memory that a table consists of. */
@@ -102,6 +107,32 @@ export class Heap {
       (length > 0 && test(this.word(table + TABLE_FIELDS.array), length * VALUE.bytes)) ||
       (count > 0 && test(this.word(table + TABLE_FIELDS.nodes), count * NODE.bytes))
     );
+  }
+
+  /** Returns a text for each entry of a table, which does not depend on where the table stores it. */
+  #entriesOf(table: number): Set<string> {
+    const entries = new Set<string>();
+    let position = 0;
+    this.#everySlotOf(table, (value, key) => {
+      this.#spend(WORK.entry);
+      position++;
+      if (this.typeAt(value) !== NIL)
+        entries.add(`${key === null ? position : this.#describe(key)} ${this.#describe(value)}`);
+      return true;
+    });
+    return entries;
+  }
+
+  #describe(value: number): string {
+    const [type, object] = [this.typeAt(value), this.word(value)];
+    if (type === NUMBER) {
+      const number = this.#view.getFloat64(this.#offsetOf(value, 8), true);
+      return Object.is(number, -0) ? '-0' : String(number);
+    }
+    const length = type === STRING ? this.word(object + STRING_FIELDS.length) : Infinity;
+    return length <= COMPARED_BYTES_MAX
+      ? `${length}'${this.textOf(object, length)}`
+      : `${type}:${object}:${this.#detailOf(value)}`;
   }
 
   /** Visits the array part, whose slots have no key, and then the nodes. */
@@ -142,7 +173,8 @@ export class Heap {
 
   #offsetOf(at: number, bytes: number): number {
     const offset = at - this.#start;
-    if (offset < 0 || offset + bytes > this.#view.byteLength) throw memoryFault();
+    this.#spend(WORK.read + (bytes >> 3));
+    if (offset < 0 || bytes < 0 || offset + bytes > this.#view.byteLength) throw memoryFault();
     return offset;
   }
 }
