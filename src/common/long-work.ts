@@ -16,7 +16,10 @@ export function allocateLarge(bytes: number): Buffer {
 /** Smaller chunks take little memory, and their requests are too cheap for a look at the clock. */
 const COUNTED_CHUNK_BYTES_MIN = 16 * 1024;
 
-/** Reports a client's input or output. No timer fires while the event loop serves a thousand sockets, each of which can have megabytes. */
-export function countChunk({ length }: Uint8Array): void {
+/**
+ * Reports a client's input or output, or a copy of it that is about to be made. No timer fires while the event loop serves a thousand
+ * sockets, each of which can have megabytes.
+ */
+export function countChunk({ length }: { readonly length: number }): void {
   if (length >= COUNTED_CHUNK_BYTES_MIN) longWork.beforeAllocation(length);
 }

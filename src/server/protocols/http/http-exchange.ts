@@ -9,6 +9,7 @@ import {
   type ErrorCode,
 } from '../../../common/errors.ts';
 import { parseJson } from '../../../common/json.ts';
+import { countChunk } from '../../../common/long-work.ts';
 import { Oversized, RateExceeded } from '../../service/kv-service.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import { errorBody } from '../../listeners/http1/error-body.ts';
@@ -293,6 +294,7 @@ const overloaded = (): KvraftError =>
 
 function jsonOf(body: Buffer): unknown {
   if (!isUtf8(body)) throw invalid('the body is not valid JSON: invalid UTF-8');
+  countChunk(body);
   try {
     return parseJson(body.toString('utf8'));
   } catch (cause) {

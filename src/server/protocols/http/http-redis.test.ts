@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { longWork } from '../../../common/long-work.ts';
 import { RELEASE } from '../../../common/releases.ts';
 import { AccessScript } from '#test/support/state/access/access-script.js';
 import { start } from '#test/support/server/protocols/http/http.js';
@@ -20,4 +21,17 @@ test('a request for a database that the cluster does not have is invalid', async
     settings: { redisDatabases: 32 },
   });
   assert.deepEqual([...(await statusesOf(31)), ...(await statusesOf(32))], [200, 200, 400, 400]);
+});
+
+test('the pressure collector hears of each copy of a large body', async (t) => {
+  const { ask } = await start(t);
+  const { mock } = t.mock.method(longWork, 'beforeAllocation');
+  const body = JSON.stringify({ commands: [['GET', 'k']] }).padEnd(300_000);
+  const { status } = await ask('POST', '/v1/redis', {
+    headers: { 'content-type': 'application/json' },
+    body,
+  });
+  const copies = mock.calls.filter(({ arguments: [bytes] }) => bytes === body.length);
+  // One as bytes, and one as text.
+  assert.deepEqual([status, copies.length], [200, 2]);
 });

@@ -279,7 +279,7 @@ export class Pipeline {
     this.answerAt(this.#client.setup.clock.monotonicMs(), reply, isErrorReply(reply), isPushed);
   }
 
-  /** Like `answer`, for a caller that knows the time and the kind of reply. Finding them out takes a tenth of a short command. */
+  /** Like `answer`, for a caller that knows the time and the kind of reply. Reading the kind from the text would flatten it. */
   answerAt(nowMs: number, reply: string | Uint8Array, isError: boolean, isPushed = false): void {
     const client = this.#client;
     const { statistics, tracking } = client.setup.service.redis;
