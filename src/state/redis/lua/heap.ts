@@ -150,7 +150,7 @@ export class Heap {
   #nodeCountOf(table: number): number {
     return this.word(table + TABLE_FIELDS.nodes) < layout.heap
       ? 0
-      : 2 ** this.#byte(table + TABLE_FIELDS.nodeBits);
+      : 1 << this.#byte(table + TABLE_FIELDS.nodeBits);
   }
 
   /** The second half of a number. For a string or a function, this distinguishes it from a later one at the same address. */

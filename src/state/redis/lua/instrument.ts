@@ -372,7 +372,7 @@ export function instrument(original: Uint8Array, pulse: () => void, scriptBytesM
       content = Uint8Array.from(extend(new Reader(content), [[CALL_INDIRECT_TYPE]]));
     } else if (id === section.memory) {
       // The size is fixed, because growth would detach the buffer. Untouched pages cost nothing.
-      const size = leb(pages + Math.ceil(pages / 2 ** BLOCK_BITS));
+      const size = leb(pages + Math.ceil(pages / (1 << BLOCK_BITS)));
       content = Uint8Array.from([1, 1, ...size, ...size]);
     } else if (id === section.global) {
       const mutable = [type.i32, 1, op.i32, 0, op.end];
