@@ -10,10 +10,16 @@ import { absenceExitCode } from '../../operations/admin/status-rows.ts';
 import { closingPorts, finishUpgrade, releaseLine, upgradeBlockers } from '../../operations/admin/upgrade.ts';
 import { adminClientOf } from '../connection/admin.ts';
 import { clientPortsOf } from '../connection/client-ports.ts';
-import { affectedUsers } from '../../operations/admin/affected-users.ts';
+import { connectBy } from '../connection/one-shot-session.ts';
+import { redisOf } from '../../client/collections.ts';
+import { listLibraries } from '../../migration/libraries.ts';
+import { affectedLibraries, affectedUsers } from '../../operations/admin/affected-users.ts';
 import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { protectedModeOfEnvironment } from '../../server/config/protected-mode.ts';
+
+/** A cluster without a leader answers no read. */
+const LIST_MS_MAX = 5_000;
 
 interface UpgradeOptions extends ServerOptions, ChangeOptions {
   readonly check?: true;
@@ -36,19 +42,19 @@ export function registerUpgrade(program: Command): void {
     )
     .option('--check', 'only check (the default)')
     .option('--finish', 'enable the new features; afterwards, servers cannot be downgraded')
-    .action(async (options: UpgradeOptions) => {
+    .action(async (options: UpgradeOptions, command: Command) => {
       if (options.check && options.finish) throw invalid('--check and --finish cannot be used together');
       await runChange(options, async (change) =>
         options.finish
           ? finishUpgrade(await adminClientOf(options), change)
-          : check(options, change.reporter),
+          : check(command, change.reporter),
       );
     });
 }
 
-async function check(options: ServerOptions, reporter: Reporter): Promise<object> {
+async function check(command: Command, reporter: Reporter): Promise<object> {
   try {
-    return await checkCluster(options, reporter);
+    return await checkCluster(command, reporter);
   } catch (error) {
     // Servers that are too old do not even report their members.
     const blocker = messageOf(error);
@@ -59,7 +65,8 @@ async function check(options: ServerOptions, reporter: Reporter): Promise<object
   }
 }
 
-async function checkCluster(options: ServerOptions, reporter: Reporter): Promise<object> {
+async function checkCluster(command: Command, reporter: Reporter): Promise<object> {
+  const options = command.opts<ServerOptions>();
   const admin = await adminClientOf(options);
   const { rows, monitors } = await admin.status();
   const servers = rows.flatMap((row) => (row.up ? { id: row.id, program: row.program } : []));
@@ -73,6 +80,14 @@ async function checkCluster(options: ServerOptions, reporter: Reporter): Promise
   });
   const warnings = await affectedUsers(rows, async () =>
     (admin.clientPorts ?? (await clientPortsOf(options))).accessPages(),
+  );
+  warnings.push(
+    ...(await affectedLibraries(rows, async () => {
+      await using client = await connectBy(command);
+      return await listLibraries(
+        redisOf(client, new AbortController().signal, { timeout: LIST_MS_MAX }).send,
+      );
+    })),
   );
   for (const warning of warnings) reporter.info(`warning: ${warning}`);
   const blockers = [...upgradeBlockers(rows, monitors), ...closing];

@@ -1,8 +1,9 @@
 /**
- * Names the users who lose something to the defaults of version 0.7.0. The servers do not report which commands and ports a user's
- * clients really use, so these are warnings, and block no upgrade.
+ * Names the users and function libraries that can lose something to the defaults of version 0.7.0. The servers do not report what
+ * clients and functions really do, so these are warnings, and block no upgrade.
  */
 import { ruleRoleOf } from '../../api/access-change.ts';
+import type { LibraryItem } from '../../api/redis/rdb/items.ts';
 import { DEFAULT_DATABASES } from '../../api/redis/request.ts';
 import type { AccessPage, ShownUser } from '../../api/wire/access-page.ts';
 import { KvraftError } from '../../common/errors.ts';
@@ -33,13 +34,34 @@ interface User extends ShownUser {
   readonly permissions: Permissions;
 }
 
+const isBeforeChange = (rows: readonly StatusRow[]): boolean =>
+  Math.max(...rows.flatMap((row) => (row.up ? row.release : []))) === CHANGED - 1;
+
+/** It is silent if it cannot read the libraries: `affectedUsers` reports missing permissions, and the blockers a missing leader. */
+export async function affectedLibraries(
+  rows: readonly StatusRow[],
+  readLibraries: () => Promise<readonly LibraryItem[] | null>,
+): Promise<string[]> {
+  if (!isBeforeChange(rows)) return [];
+  const libraries = await readLibraries().catch(returnFailure);
+  if (libraries === null || libraries instanceof KvraftError || libraries.length === 0) return [];
+  return [
+    `once the upgrade is finished, a function fails if it changes a local variable of its library, even only to initialize it: first check the code of ${namesOf(libraries)} (docs/upgrading.md#functions-cannot-change-the-variables-of-their-library)`,
+  ];
+}
+
+function returnFailure(error: unknown): KvraftError {
+  if (error instanceof KvraftError) return error;
+  throw error;
+}
+
 /** Returns one message for each default that affects some users. `readAccess` is called only if one can. */
 export async function affectedUsers(
   rows: readonly StatusRow[],
   readAccess: () => Promise<readonly AccessPage[]>,
 ): Promise<string[]> {
+  if (!isBeforeChange(rows)) return [];
   const servers = rows.filter((row) => row.up);
-  if (Math.max(...servers.map(({ release }) => release)) !== CHANGED - 1) return [];
   const hasRedisPort = servers.some(
     ({ listeners, legacy }) => legacy !== undefined || listeners.some(({ name }) => name === 'redis'),
   );
@@ -47,10 +69,7 @@ export async function affectedUsers(
     hasRedisPort
       ? [`cannot check which users the new defaults affect (${reason}): run this command as an administrator`]
       : [];
-  const pages = await readAccess().catch((error: unknown) => {
-    if (error instanceof KvraftError) return error;
-    throw error;
-  });
+  const pages = await readAccess().catch(returnFailure);
   if (pages instanceof KvraftError) return unknown(pages.message);
   if (pages[0]?.on !== true) return [];
   const users = usersIn(pages, servers[0]?.redisDatabases ?? DEFAULT_DATABASES);
@@ -86,9 +105,12 @@ const isOfRedis = ({ name, roles }: User): boolean => roles.includes(ruleRoleOf(
 /** No message without users. */
 function about(users: readonly User[], message: (who: string) => string): string[] {
   if (users.length === 0) return [];
-  const names = users.slice(0, NAMED_MAX).map(({ name }) => JSON.stringify(name));
-  const more = users.length > NAMED_MAX ? ` and ${users.length - NAMED_MAX} more` : '';
-  return [message(`the user${users.length === 1 ? '' : 's'} ${names.join(', ')}${more}`)];
+  return [message(`the user${users.length === 1 ? '' : 's'} ${namesOf(users)}`)];
+}
+
+function namesOf(all: readonly { readonly name: string }[]): string {
+  const names = all.slice(0, NAMED_MAX).map(({ name }) => JSON.stringify(name));
+  return `${names.join(', ')}${all.length > NAMED_MAX ? ` and ${all.length - NAMED_MAX} more` : ''}`;
 }
 
 function losingLibraries(users: readonly User[]): string[] {

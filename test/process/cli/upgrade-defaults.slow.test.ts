@@ -61,6 +61,16 @@ test(
       }
     });
 
+    await t.test('it names the function libraries', async () => {
+      await redis.call('FUNCTION', 'LOAD', "#!lua name=ids\nredis.register_function('f', function() end)");
+      for (const where of [
+        ['--servers', servers],
+        ['--config', cluster.configFile],
+      ])
+        assert.match((await warningsFor(token, ...where)).at(-1) ?? '', /local variable.*the code of "ids" /);
+      await redis.call('FUNCTION', 'FLUSH');
+    });
+
     await t.test('it says so if it cannot see the users', async () => {
       const { token: own } = await root.access.createToken('reader');
       assert.match(
