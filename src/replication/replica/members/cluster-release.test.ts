@@ -257,7 +257,7 @@ test('a migrated state is loaded only once it is durable, and no request is serv
   store.durablePosition = store.position;
   release.migrate({ role: 'follower', term: 1 });
   assert.deepEqual([steps, release.isMigrated], [['checkpoint', 'load'], true]);
-  assert.match(logged.at(-1) ?? '', /serving clients/);
+  assert.equal(logged.at(-1), 'migrated the data of an earlier version');
 });
 
 test('a migration reports its progress, and gives advice only under an older leader', () => {
