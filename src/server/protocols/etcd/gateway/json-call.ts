@@ -1,5 +1,6 @@
 import type { Steps } from '../../../../base/steps.ts';
 import type { KvraftError } from '../../../../common/errors.ts';
+import { countChunk } from '../../../../common/long-work.ts';
 import { BodyBuffer } from '../../../../api/wire/body-buffer.ts';
 import { EtcdError, grpcCode, refusal } from '../etcd-error.ts';
 import type { GrpcMethod } from '../grpc/grpc-method.ts';
@@ -65,7 +66,9 @@ export class JsonCall extends ServedCall {
   override ended(): void {
     if (this.isOver) return;
     this.await(0);
-    const rest = this.#body.take().toString() || (this.isStream ? '' : '{}');
+    const bytes = this.#body.take();
+    countChunk(bytes);
+    const rest = bytes.toString() || (this.isStream ? '' : '{}');
     if (rest !== '') this.#takeAll([rest]);
     if (!this.isOver) super.ended();
   }
