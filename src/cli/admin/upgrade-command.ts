@@ -83,7 +83,7 @@ async function checkCluster(command: Command, reporter: Reporter): Promise<objec
   );
   warnings.push(
     ...(await affectedLibraries(rows, async () => {
-      await using client = await connectBy(command);
+      await using client = await connectBy(command, AbortSignal.timeout(LIST_MS_MAX));
       return await listLibraries(
         redisOf(client, new AbortController().signal, { timeout: LIST_MS_MAX }).send,
       );

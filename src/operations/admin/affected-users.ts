@@ -37,14 +37,18 @@ interface User extends ShownUser {
 const isBeforeChange = (rows: readonly StatusRow[]): boolean =>
   Math.max(...rows.flatMap((row) => (row.up ? row.release : []))) === CHANGED - 1;
 
-/** It is silent if it cannot read the libraries: `affectedUsers` reports missing permissions, and the blockers a missing leader. */
+/** Returns a message unless the cluster is known to have no library. `readLibraries` returns null if it is refused. */
 export async function affectedLibraries(
   rows: readonly StatusRow[],
   readLibraries: () => Promise<readonly LibraryItem[] | null>,
 ): Promise<string[]> {
   if (!isBeforeChange(rows)) return [];
   const libraries = await readLibraries().catch(returnFailure);
-  if (libraries === null || libraries instanceof KvraftError || libraries.length === 0) return [];
+  if (libraries === null || libraries instanceof KvraftError)
+    return [
+      `cannot check which function libraries the new defaults affect (${libraries?.message ?? 'FUNCTION LIST was refused'}): run this command again as an administrator`,
+    ];
+  if (libraries.length === 0) return [];
   return [
     `once the upgrade is finished, a function fails if it changes a local variable of its library, even only to initialize it: first check the code of ${namesOf(libraries)} (docs/upgrading.md#functions-cannot-change-the-variables-of-their-library)`,
   ];

@@ -83,6 +83,13 @@ test(
       );
     });
 
+    await t.test('it says so if it cannot see the libraries', async () =>
+      assert.match(
+        (await warningsFor('', '--config', cluster.configFile)).at(-1) ?? '',
+        /^cannot check which function libraries/,
+      ),
+    );
+
     await t.test('a client can pass liftRestrictions to that server', async () => {
       await root.access.setRole('careful', { write: ['redis/1/'], liftRestrictions: true });
       assert.equal((await root.access.list()).roles.find(({ name }) => name === 'careful')?.deny, undefined);
