@@ -24,32 +24,37 @@ const libraryWith = (body: string): string => `#!lua name=changing
 local calls, flag, text, unset = 0, true, 'a', nil
 local list, map, empty = { 1, 2, 3 }, { inner = { count = 0 }, [{ 1 }] = 'a table as a key' }, {}
 local zeros = { 0 }
-local long = ('a'):rep(300)
+local long = ('a'):rep(3000)
 local words = ('a b'):gmatch('%a')
 local function counter() local hidden = 0 return function() hidden = hidden + 1 return hidden end end
 local helpers = { next = counter() }
 redis.register_function('run', function() redis.call('incr', 'n') ${body} end)`;
 
 const CHANGES = {
-  calls: ['calls = calls + 1', 'calls = 2^-1074'],
-  flag: ['flag = false'],
-  text: ["text = text .. 'b'"],
-  // The new string gets the address of the old one.
-  long: ["long = nil collectgarbage() long = ('b'):rep(300)"],
-  unset: ['unset = unset or {}'],
-  list: ['list[2] = 0', 'list[#list + 1] = 4', 'table.remove(list)', 'setmetatable(list, {})'],
-  map: [
-    'map.inner.count = 1',
-    'map.outer, map.inner = map.inner, nil',
-    "for key in pairs(map) do if key ~= 'inner' then key[1] = 2 end end",
+  "'calls'": ['calls = calls + 1', 'calls = 2^-1074'],
+  "'flag'": ['flag = false'],
+  "'text'": ["text = text .. 'b'"],
+  // The new string gets the address of the old one. Lua's hash of a long string skips most bytes.
+  "'long'": [
+    "long = nil collectgarbage() long = ('b'):rep(3000)",
+    "long = nil collectgarbage() long = 'b' .. ('a'):rep(2999)",
   ],
-  zeros: ['zeros[1] = -1 * zeros[1]'],
-  empty: ["rawset(empty, 'a', 1)", 'empty[1] = 1'],
-  hidden: ['helpers.next()'],
-  helpers: [
+  "'unset'": ['unset = unset or {}'],
+  "the field 2 in 'list'": ['list[2] = 0'],
+  "the field 3 in 'list'": ['table.remove(list)'],
+  "the field 4 in 'list'": ['list[#list + 1] = 4'],
+  "a metatable in 'list'": ['setmetatable(list, {})'],
+  "the field 'count' in 'map'": ['map.inner.count = 1'],
+  "the field 'inner' in 'map'": ['map.outer, map.inner = map.inner, nil'],
+  "the field 1 in 'map'": ["for key in pairs(map) do if key ~= 'inner' then key[1] = 2 end end"],
+  "the field 1 in 'zeros'": ['zeros[1] = -1 * zeros[1]'],
+  "the field 'a' in 'empty'": ["rawset(empty, 'a', 1)"],
+  "a field in 'empty'": ['empty[long] = 1', 'empty[true] = 1'],
+  "'hidden'": ['helpers.next()'],
+  "the field 'next' in 'helpers'": [
     'helpers.next = nil collectgarbage() local k = {} for i = 1, 500 do k[i] = ("x"):rep(i % 40) .. i end',
   ],
-  '(an iterator)': ['words()'],
+  'an iterator': ['words()'],
 };
 
 test('a function that changes a local variable of its library fails, and writes nothing', () => {
@@ -58,7 +63,7 @@ test('a function that changes a local variable of its library fails, and writes 
     for (const body of bodies) {
       redis.call('function', 'load', 'replace', libraryWith(body));
       const reply = String(redis.call('fcall', 'run', 0));
-      assert.ok(reply.includes(`the function run changed '${variable}'`), `${body}: ${reply}`);
+      assert.ok(reply.includes(`the function run changed ${variable},`), `${body}: ${reply}`);
       assert.equal(redis.call('exists', 'n'), 0);
     }
 });
@@ -72,7 +77,7 @@ test('a function can read the variables of its library, and change them if it re
     'calls = 5 list[1] = 5 calls = 0 list[1] = 1',
     'empty.absent = nil for i = 1, 50 do map[i] = i end for i = 1, 50 do map[i] = nil end',
     'table.insert(list, 4) table.insert(empty, 1) table.remove(empty) table.remove(list)',
-    "long = long:upper() collectgarbage() local k = {} for i = 1, 9 do k[i] = ('x'):rep(299) .. i end long = long:lower()",
+    "long = long:upper() collectgarbage() local k = {} for i = 1, 9 do k[i] = ('x'):rep(2999) .. i end long = long:lower()",
     'local own = counter() own() for _ in pairs(map) do end',
     'for i = 1, 20000 do local _ = { i } end collectgarbage()',
   ]) {
@@ -90,7 +95,29 @@ test('new keys are noticed wherever the larger table is allocated', () => {
         local t = { [0] = 1 } local freed = ('x'):rep(${freedBytes}) freed = nil
         redis.register_function('grow', function() for i = 1, ${keys} do t['k' .. i] = i end end)`;
       redis.call('function', 'load', 'replace', library);
-      assertError(redis.call('fcall', 'grow', 0), /changed 't'/);
+      assertError(redis.call('fcall', 'grow', 0), /changed the field 'k\d' in 't'/);
+    }
+});
+
+test('a long string is compared by all its bytes, wherever it is allocated', () => {
+  const redis = new Redis();
+  const run = (bytes: number, last: string, isMoved: boolean) => {
+    // The string is built in one allocation, so it takes the freed address unless a filler has.
+    const library = `#!lua name=strings
+      local head = ('a'):rep(${bytes}) local t = { text = head .. 'ab' }
+      redis.register_function('swap', function()
+        t.text = nil collectgarbage()
+        local filler = ${isMoved} and head .. 'cd'
+        t.text = head .. '${last}'
+        return 1
+      end)`;
+    redis.call('function', 'load', 'replace', library);
+    return redis.call('fcall', 'swap', 0);
+  };
+  for (const bytes of [40, 100, 1_000, 5_000, 100_000])
+    for (const isMoved of [false, true]) {
+      assert.equal(run(bytes, 'ab', isMoved), 1, `${bytes} bytes`);
+      assertError(run(bytes, 'xb', isMoved), /changed the field 'text' in 't'/);
     }
 });
 

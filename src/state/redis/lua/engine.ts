@@ -302,7 +302,7 @@ export class LuaEngine {
 
 const changedLibrary = (name: string, variable: string, failure: Run['failure']): Aborted =>
   new Aborted(
-    `ERR the function ${name} changed '${variable}', a local variable of its library, so the request was not executed: ` +
+    `ERR the function ${name} changed ${variable}, a local variable of its library, so the request was not executed: ` +
       'kvraft cannot keep such a change for later calls. Declare the variable inside the function, or keep its value in a key' +
       (failure === null ? '' : `. The function also failed: ${failure.message}`),
   );

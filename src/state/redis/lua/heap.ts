@@ -1,13 +1,14 @@
-import { textOfPart } from '../../../base/byte-strings.ts';
-import { layout, MARKED_OFFSET, READ_ONLY_BIT } from './instrument.ts';
-import { FUNCTION, NIL, NUMBER, STRING } from './lua.ts';
+import { hash } from 'node:crypto';
+import { textOf } from '../../../base/byte-strings.ts';
+import { MARKED_OFFSET, READ_ONLY_BIT } from './instrument.ts';
+import { FUNCTION, isNodeArray, NIL, NUMBER, STRING } from './lua.ts';
 import { memoryFault } from './sandbox.ts';
 import { CLOSURE, NODE, PROTOTYPE, STRING_FIELDS, TABLE_FIELDS, UPVALUE, VALUE } from './structures.ts';
 
 /** The costs of a read, and of describing an entry of a table. */
 const WORK = { read: 2, entry: 80 } as const;
-/** A longer string is identified by its address. */
-const COMPARED_BYTES_MAX = 1_024;
+/** A longer string is described by its digest, because many entries can refer to it. */
+const DESCRIBED_BYTES_MAX = 64;
 
 const SLOT_FIELDS = [TABLE_FIELDS.array, TABLE_FIELDS.arrayLength, TABLE_FIELDS.nodes];
 
@@ -48,10 +49,10 @@ export class Heap {
     return (this.#byte(table + MARKED_OFFSET) & READ_ONLY_BIT) !== 0;
   }
 
-  textOf(string: number, bytesMax: number): string {
-    const length = Math.min(this.word(string + STRING_FIELDS.length), bytesMax);
+  bytesOf(string: number): Uint8Array {
+    const length = this.word(string + STRING_FIELDS.length);
     const offset = this.#offsetOf(string + STRING_FIELDS.text, length);
-    return textOfPart(this.#bytes, offset, offset + length);
+    return this.#bytes.subarray(offset, offset + length);
   }
 
   upvaluesOf(closure: number): Upvalue[] {
@@ -73,21 +74,25 @@ export class Heap {
     const type = this.typeAt(value);
     if (type !== other.typeAt(value)) return false;
     if (type === NIL) return true;
-    return this.word(value) === other.word(value)
-      ? this.#detailOf(value) === other.#detailOf(value)
-      : type === STRING && this.#describe(value) === other.#describe(value);
+    const [object, otherObject] = [this.word(value), other.word(value)];
+    // The collector can give a string's address to another string, and an equal string a new address.
+    if (type === STRING) return Buffer.compare(this.bytesOf(object), other.bytesOf(otherObject)) === 0;
+    return object === otherObject && this.#detailOf(value) === other.#detailOf(value);
   }
 
-  /** Whether another heap has the same entries in the table at this address. */
-  hasSameTableAs(other: Heap, table: number): boolean {
-    if (this.metatableOf(table) !== other.metatableOf(table)) return false;
+  /** Names a part of the table at this address that differs in another heap, if there is one. */
+  changedPartOf(table: number, other: Heap): string | undefined {
+    if (this.metatableOf(table) !== other.metatableOf(table)) return 'a metatable';
     const hasSameSlots =
       SLOT_FIELDS.every((field) => this.word(table + field) === other.word(table + field)) &&
       this.#nodeCountOf(table) === other.#nodeCountOf(table);
-    if (hasSameSlots && this.everyValueOf(table, (value) => this.hasSameValueAs(other, value))) return true;
+    if (hasSameSlots && this.everyValueOf(table, (value) => this.hasSameValueAs(other, value)))
+      return undefined;
     // Adding a key can move all entries, even if the key is removed again.
     const [entries, others] = [this.#entriesOf(table), other.#entriesOf(table)];
-    return entries.size === others.size && entries.isSubsetOf(others);
+    const key = [...entries.keys(), ...others.keys()].find((key) => entries.get(key) !== others.get(key));
+    if (key === undefined) return undefined;
+    return key.startsWith('#') ? 'a field' : `the field ${key}`;
   }
 
   /** Visits the keys and values of a table, including its unused slots, until `visit` returns false. */
@@ -109,30 +114,30 @@ export class Heap {
     );
   }
 
-  /** Returns a text for each entry of a table, which does not depend on where the table stores it. */
-  #entriesOf(table: number): Set<string> {
-    const entries = new Set<string>();
+  /** Describes the keys and values of a table, regardless of where the table stores them. */
+  #entriesOf(table: number): Map<string, string> {
+    const entries = new Map<string, string>();
     let position = 0;
     this.#everySlotOf(table, (value, key) => {
       this.#spend(WORK.entry);
       position++;
       if (this.typeAt(value) !== NIL)
-        entries.add(`${key === null ? position : this.#describe(key)} ${this.#describe(value)}`);
+        entries.set(key === null ? String(position) : this.#describe(key), this.#describe(value));
       return true;
     });
     return entries;
   }
 
+  /** Equal values have equal descriptions. One that would mean nothing to a user starts with `#`. */
   #describe(value: number): string {
     const [type, object] = [this.typeAt(value), this.word(value)];
     if (type === NUMBER) {
       const number = this.#view.getFloat64(this.#offsetOf(value, 8), true);
       return Object.is(number, -0) ? '-0' : String(number);
     }
-    const length = type === STRING ? this.word(object + STRING_FIELDS.length) : Infinity;
-    return length <= COMPARED_BYTES_MAX
-      ? `${length}'${this.textOf(object, length)}`
-      : `${type}:${object}:${this.#detailOf(value)}`;
+    if (type !== STRING) return `#${type}:${object}:${this.#detailOf(value)}`;
+    const bytes = this.bytesOf(object);
+    return bytes.length <= DESCRIBED_BYTES_MAX ? `'${textOf(bytes)}'` : `#${hash('sha256', bytes)}`;
   }
 
   /** Visits the array part, whose slots have no key, and then the nodes. */
@@ -146,25 +151,23 @@ export class Heap {
     return true;
   }
 
-  /** See `Lua.hasNodes`. */
   #nodeCountOf(table: number): number {
-    return this.word(table + TABLE_FIELDS.nodes) < layout.heap
-      ? 0
-      : 1 << this.#byte(table + TABLE_FIELDS.nodeBits);
+    return isNodeArray(this.word(table + TABLE_FIELDS.nodes))
+      ? 1 << this.#byte(table + TABLE_FIELDS.nodeBits)
+      : 0;
   }
 
-  /** The second half of a number. For a string or a function, this distinguishes it from a later one at the same address. */
+  /** The second half of a number. For a function, this distinguishes it from a later one at the same address. */
   #detailOf(value: number): number {
     const type = this.typeAt(value);
     if (type === NUMBER) return this.word(value + 4);
-    const object = this.word(value);
-    if (type === STRING) return this.word(object + STRING_FIELDS.hash);
     if (type !== FUNCTION) return 0;
-    let hash = this.word(object + CLOSURE.prototype);
+    const object = this.word(value);
+    let detail = this.word(object + CLOSURE.prototype);
     const count = this.#byte(object + CLOSURE.isNative) === 0 ? this.#byte(object + CLOSURE.upvalueCount) : 0;
     for (let at = 0; at < count; at++)
-      hash = (Math.imul(hash, 31) + this.word(object + CLOSURE.upvalues + 4 * at)) | 0;
-    return hash;
+      detail = (Math.imul(detail, 31) + this.word(object + CLOSURE.upvalues + 4 * at)) | 0;
+    return detail;
   }
 
   #byte(at: number): number {

@@ -2,6 +2,7 @@
  * Detects that a function has changed a local variable of its library, or a table in one. Redis would keep the change, but here the next
  * call starts from the library's image again, and so would compute something else.
  */
+import { textOf } from '../../../base/byte-strings.ts';
 import { Heap } from './heap.ts';
 import { layout } from './instrument.ts';
 import { FUNCTION, TABLE, type Lua } from './lua.ts';
@@ -13,6 +14,9 @@ const NO_NAME = 0;
 const NAME_BYTES_MAX = 64;
 /** Objects are aligned to 2 ** this many bytes. */
 const ALIGNMENT_BITS = 3;
+
+const nameIn = (heap: Heap, name: number): string =>
+  name === NO_NAME ? 'an iterator' : `'${textOf(heap.bytesOf(name).subarray(0, NAME_BYTES_MAX))}'`;
 
 export class LibraryVariables {
   readonly #heap: Uint8Array;
@@ -59,7 +63,7 @@ export class LibraryVariables {
     }
   }
 
-  /** The name of a variable that differs from the image after a run, if there is one. */
+  /** Names a variable that differs from the image after a run, if there is one, and the changed part of a table. */
   changedIn(lua: Lua): string | undefined {
     const spend = (work: number): void => lua.spend(work);
     const mayHaveChanged = (at: number, bytes: number): boolean => lua.mayHaveChanged(at, bytes);
@@ -67,13 +71,13 @@ export class LibraryVariables {
     const checked = this.#checked;
     for (let at = 0; at < checked.length; at += 2) {
       const address = checked[at] as number;
-      const isSame =
-        address > 0
-          ? image.hasSameValueAs(now, address)
-          : !image.somePartOf(-address, mayHaveChanged) || image.hasSameTableAs(now, -address);
-      if (isSame) continue;
       const name = checked[at + 1] as number;
-      return name === NO_NAME ? '(an iterator)' : image.textOf(name, NAME_BYTES_MAX);
+      if (address > 0) {
+        if (!image.hasSameValueAs(now, address)) return nameIn(image, name);
+      } else if (image.somePartOf(-address, mayHaveChanged)) {
+        const part = image.changedPartOf(-address, now);
+        if (part !== undefined) return `${part} in ${nameIn(image, name)}`;
+      }
     }
     return undefined;
   }

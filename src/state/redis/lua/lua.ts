@@ -6,6 +6,9 @@ import { layout, MARKED_OFFSET, READ_ONLY_BIT } from './instrument.ts';
 import { api, type Image, memoryFault, Sandbox } from './sandbox.ts';
 import { CALL, CLOSURE, DEBUG, STATE, STRING_FIELDS, TABLE_FIELDS, VALUE } from './structures.ts';
 
+/** All tables without nodes share one placeholder outside the heap. */
+export const isNodeArray = (address: number): boolean => address >= layout.heap;
+
 export const NONE = -1;
 export const NIL = 0;
 export const BOOLEAN = 1;
@@ -130,9 +133,9 @@ export class Lua extends Sandbox {
     return this.word(this.#slot(index));
   }
 
-  /** False if a table has only an array part, and so no field with a name. All such tables share one node outside the heap. */
+  /** False if a table has only an array part, and so no field with a name. */
   hasNodes(index: number): boolean {
-    return this.word(this.pointer(index) + TABLE_FIELDS.nodes) >= layout.heap;
+    return isNodeArray(this.word(this.pointer(index) + TABLE_FIELDS.nodes));
   }
 
   /** Returns true for a number, and for a string that converts to one. */
