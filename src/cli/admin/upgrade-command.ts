@@ -83,10 +83,9 @@ async function checkCluster(command: Command, reporter: Reporter): Promise<objec
   );
   warnings.push(
     ...(await affectedLibraries(rows, async () => {
-      await using client = await connectBy(command, AbortSignal.timeout(LIST_MS_MAX));
-      return await listLibraries(
-        redisOf(client, new AbortController().signal, { timeout: LIST_MS_MAX }).send,
-      );
+      const signal = AbortSignal.timeout(LIST_MS_MAX);
+      await using client = await connectBy(command, signal);
+      return await listLibraries(redisOf(client, signal).send);
     })),
   );
   for (const warning of warnings) reporter.info(`warning: ${warning}`);

@@ -7,9 +7,8 @@
 import { intersectionOf, type KeyRange } from '../../api/transaction.ts';
 import type { StateKey } from '../../storage/store/store.ts';
 import { parseSortableNumber } from '../format/binary.ts';
-import type { TimeOffsets } from '../format/records.ts';
+import { keyOfRecord, type TimeOffsets } from '../format/records.ts';
 import { leaseMemberKey } from '../leases/leases.ts';
-import { keyOfRecord } from '../format/records.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { FieldClock } from '../redis/expiring-hash.ts';
 import type { Parts } from './parts.ts';

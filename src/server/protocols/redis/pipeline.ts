@@ -175,10 +175,12 @@ export class Pipeline {
     }
   }
 
-  readonly resume = (): void => {
+  readonly resume = (): void => this.#resume(false);
+
+  #resume(sharesTurn: boolean): void {
     this.isBusy = false;
-    this.#driver.run();
-  };
+    this.#driver.run(sharesTurn);
+  }
 
   /** Continues after the long-running work of other clients. */
   yield(next: () => void): void {
@@ -263,8 +265,7 @@ export class Pipeline {
     this.isBusy = true;
     answer((result) => {
       this.#answerWith(result);
-      this.isBusy = false;
-      this.#driver.run(true);
+      this.#resume(true);
     });
   }
 
