@@ -45,13 +45,20 @@ export async function affectedLibraries(
   if (!isBeforeChange(rows)) return [];
   const libraries = await readLibraries().catch(returnFailure);
   if (libraries === null || libraries instanceof KvraftError)
-    return [
-      `cannot check which function libraries the new defaults affect (${libraries?.message ?? 'FUNCTION LIST was refused'}): run this command again as an administrator`,
-    ];
+    return [`cannot check which function libraries the new defaults affect ${whyUnlisted(libraries)}`];
   if (libraries.length === 0) return [];
   return [
     `once the upgrade is finished, a function fails if it changes a local variable of its library, even only to initialize it: first check the code of ${namesOf(libraries)} (docs/upgrading.md#functions-cannot-change-the-variables-of-their-library)`,
   ];
+}
+
+function whyUnlisted(failure: KvraftError | null): string {
+  const isDenied =
+    failure === null || failure.code === 'UNAUTHENTICATED' || failure.code === 'PERMISSION_DENIED';
+  if (isDenied)
+    return `(${failure?.message ?? 'FUNCTION LIST was refused'}): run this command again as an administrator`;
+  const reason = failure.code === 'ABORTED' ? 'the cluster did not respond in time' : failure.message;
+  return `(${reason}): run this command again when the cluster has a leader`;
 }
 
 function returnFailure(error: unknown): KvraftError {

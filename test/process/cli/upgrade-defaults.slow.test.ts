@@ -74,19 +74,19 @@ test(
     await t.test('it says so if it cannot see the users', async () => {
       const { token: own } = await root.access.createToken('reader');
       assert.match(
-        (await warningsFor(own, '--servers', servers)).join(),
-        /^cannot check .* as an administrator$/,
+        (await warningsFor(own, '--servers', servers))[0] ?? '',
+        /^cannot check which users .* as an administrator$/,
       );
       assert.match(
-        (await warningsFor('', '--config', cluster.configFile)).join(),
-        /^cannot check .* as an administrator$/,
+        (await warningsFor('', '--config', cluster.configFile))[0] ?? '',
+        /^cannot check which users .* as an administrator$/,
       );
     });
 
     await t.test('it says so if it cannot see the libraries', async () =>
       assert.match(
         (await warningsFor('', '--config', cluster.configFile)).at(-1) ?? '',
-        /^cannot check which function libraries/,
+        /^cannot check which function libraries .* as an administrator$/,
       ),
     );
 

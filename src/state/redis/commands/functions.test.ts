@@ -40,18 +40,18 @@ const CHANGES = {
     "long = nil collectgarbage() long = 'b' .. ('a'):rep(2999)",
   ],
   "'unset'": ['unset = unset or {}'],
-  "the field 2 in 'list'": ['list[2] = 0'],
-  "the field 3 in 'list'": ['table.remove(list)'],
-  "the field 4 in 'list'": ['list[#list + 1] = 4'],
-  "a metatable in 'list'": ['setmetatable(list, {})'],
-  "the field 'count' in 'map'": ['map.inner.count = 1'],
-  "the field 'inner' in 'map'": ['map.outer, map.inner = map.inner, nil'],
-  "the field 1 in 'map'": ["for key in pairs(map) do if key ~= 'inner' then key[1] = 2 end end"],
-  "the field 1 in 'zeros'": ['zeros[1] = -1 * zeros[1]'],
-  "the field 'a' in 'empty'": ["rawset(empty, 'a', 1)"],
-  "a field in 'empty'": ['empty[long] = 1', 'empty[true] = 1'],
+  "the field 2 of a table in 'list'": ['list[2] = 0'],
+  "the field 3 of a table in 'list'": ['table.remove(list)'],
+  "the field 4 of a table in 'list'": ['list[#list + 1] = 4'],
+  "a metatable of a table in 'list'": ['setmetatable(list, {})'],
+  "the field 'count' of a table in 'map'": ['map.inner.count = 1'],
+  "the field 'inner' of a table in 'map'": ['map.outer, map.inner = map.inner, nil'],
+  "the field 1 of a table in 'map'": ["for key in pairs(map) do if key ~= 'inner' then key[1] = 2 end end"],
+  "the field 1 of a table in 'zeros'": ['zeros[1] = -1 * zeros[1]'],
+  "the field 'a' of a table in 'empty'": ["rawset(empty, 'a', 1)"],
+  "a field of a table in 'empty'": ['empty[long] = 1', 'empty[true] = 1'],
   "'hidden'": ['helpers.next()'],
-  "the field 'next' in 'helpers'": [
+  "the field 'next' of a table in 'helpers'": [
     'helpers.next = nil collectgarbage() local k = {} for i = 1, 500 do k[i] = ("x"):rep(i % 40) .. i end',
   ],
   'an iterator': ['words()'],
@@ -95,7 +95,7 @@ test('new keys are noticed wherever the larger table is allocated', () => {
         local t = { [0] = 1 } local freed = ('x'):rep(${freedBytes}) freed = nil
         redis.register_function('grow', function() for i = 1, ${keys} do t['k' .. i] = i end end)`;
       redis.call('function', 'load', 'replace', library);
-      assertError(redis.call('fcall', 'grow', 0), /changed the field 'k\d' in 't'/);
+      assertError(redis.call('fcall', 'grow', 0), /changed the field 'k\d' of a table in 't'/);
     }
 });
 
@@ -117,8 +117,18 @@ test('a long string is compared by all its bytes, wherever it is allocated', () 
   for (const bytes of [40, 100, 1_000, 5_000, 100_000])
     for (const isMoved of [false, true]) {
       assert.equal(run(bytes, 'ab', isMoved), 1, `${bytes} bytes`);
-      assertError(run(bytes, 'xb', isMoved), /changed the field 'text' in 't'/);
+      assertError(run(bytes, 'xb', isMoved), /changed the field 'text' of a table in 't'/);
     }
+});
+
+test('a long string is compared once, however many entries refer to it', () => {
+  const redis = new Redis();
+  const library = `#!lua name=shared
+    local text, t = ('x'):rep(1000000), {} for i = 1, 5000 do t[i] = text end
+    redis.register_function('collect', function() collectgarbage() return #t end)
+    redis.register_function('move', function() for i = 1, 50 do t[-i] = i end for i = 1, 50 do t[-i] = nil end return #t end)`;
+  redis.call('function', 'load', library);
+  assert.deepEqual(redis.block(['fcall collect 0', 'fcall move 0']), [5000, 5000]);
 });
 
 test('the error of a function that has changed a variable includes its own failure', () => {

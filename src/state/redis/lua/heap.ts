@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto';
 import { textOf } from '../../../base/byte-strings.ts';
+import { costOfBytes, costOfComparing } from '../work.ts';
 import { MARKED_OFFSET, READ_ONLY_BIT } from './instrument.ts';
 import { FUNCTION, isNodeArray, NIL, NUMBER, STRING } from './lua.ts';
 import { memoryFault } from './sandbox.ts';
@@ -7,8 +8,8 @@ import { CLOSURE, NODE, PROTOTYPE, STRING_FIELDS, TABLE_FIELDS, UPVALUE, VALUE }
 
 /** The costs of a read, and of describing an entry of a table. */
 const WORK = { read: 2, entry: 80 } as const;
-/** A longer string is described by its digest, because many entries can refer to it. */
-const DESCRIBED_BYTES_MAX = 64;
+/** A longer string is described by its digest. */
+const SHORT_BYTES_MAX = 64;
 
 const SLOT_FIELDS = [TABLE_FIELDS.array, TABLE_FIELDS.arrayLength, TABLE_FIELDS.nodes];
 
@@ -24,6 +25,9 @@ export class Heap {
   readonly #view: DataView;
   readonly #start: number;
   readonly #spend: (work: number) => void;
+  /** By the addresses of long strings, because many entries can refer to one: their digests, and the equal strings in another heap. */
+  readonly #digests = new Map<number, string>();
+  readonly #equals = new Map<number, number>();
 
   /** `start` is the address of the first byte. `spend` receives the work of each read. */
   constructor(bytes: Uint8Array, start: number, spend = (_work: number): void => undefined) {
@@ -75,8 +79,7 @@ export class Heap {
     if (type !== other.typeAt(value)) return false;
     if (type === NIL) return true;
     const [object, otherObject] = [this.word(value), other.word(value)];
-    // The collector can give a string's address to another string, and an equal string a new address.
-    if (type === STRING) return Buffer.compare(this.bytesOf(object), other.bytesOf(otherObject)) === 0;
+    if (type === STRING) return this.#hasSameStringAs(other, object, otherObject);
     return object === otherObject && this.#detailOf(value) === other.#detailOf(value);
   }
 
@@ -114,6 +117,16 @@ export class Heap {
     );
   }
 
+  /** The collector can give a string's address to another string, and an equal string a new address. */
+  #hasSameStringAs(other: Heap, string: number, otherString: number): boolean {
+    if (this.#equals.get(string) === otherString) return true;
+    const bytes = this.bytesOf(string);
+    this.#spend(costOfComparing(bytes.length));
+    const isSame = Buffer.compare(bytes, other.bytesOf(otherString)) === 0;
+    if (isSame && bytes.length > SHORT_BYTES_MAX) this.#equals.set(string, otherString);
+    return isSame;
+  }
+
   /** Describes the keys and values of a table, regardless of where the table stores them. */
   #entriesOf(table: number): Map<string, string> {
     const entries = new Map<string, string>();
@@ -137,7 +150,11 @@ export class Heap {
     }
     if (type !== STRING) return `#${type}:${object}:${this.#detailOf(value)}`;
     const bytes = this.bytesOf(object);
-    return bytes.length <= DESCRIBED_BYTES_MAX ? `'${textOf(bytes)}'` : `#${hash('sha256', bytes)}`;
+    if (bytes.length <= SHORT_BYTES_MAX) return `'${textOf(bytes)}'`;
+    return this.#digests.getOrInsertComputed(object, () => {
+      this.#spend(costOfBytes(bytes.length));
+      return `#${hash('sha256', bytes)}`;
+    });
   }
 
   /** Visits the array part, whose slots have no key, and then the nodes. */
@@ -176,7 +193,7 @@ export class Heap {
 
   #offsetOf(at: number, bytes: number): number {
     const offset = at - this.#start;
-    this.#spend(WORK.read + (bytes >> 3));
+    this.#spend(WORK.read);
     if (offset < 0 || bytes < 0 || offset + bytes > this.#view.byteLength) throw memoryFault();
     return offset;
   }

@@ -76,7 +76,7 @@ export class LibraryVariables {
         if (!image.hasSameValueAs(now, address)) return nameIn(image, name);
       } else if (image.somePartOf(-address, mayHaveChanged)) {
         const part = image.changedPartOf(-address, now);
-        if (part !== undefined) return `${part} in ${nameIn(image, name)}`;
+        if (part !== undefined) return `${part} of a table in ${nameIn(image, name)}`;
       }
     }
     return undefined;
