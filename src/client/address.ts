@@ -9,7 +9,7 @@ export interface ServerAddress {
 export const addressText = ({ host, port }: ServerAddress): string =>
   host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 
-/** Parses `host:port`, `[v6]:port`, `http://host:port/` or a `ServerAddress`. Throws `INVALID_ARGUMENT`. */
+/** Parses `host:port`, `[v6]:port`, a URL such as `redis://host:port/`, or a `ServerAddress`. Throws `INVALID_ARGUMENT`. */
 export function parseAddress(given: unknown): ServerAddress {
   const [host, port] = typeof given === 'string' ? splitText(given) : splitObject(given);
   if (host === '' || !Number.isInteger(port) || port < 1 || port > 65_535) {
@@ -22,7 +22,7 @@ export function parseAddress(given: unknown): ServerAddress {
 
 function splitText(text: string): [string, number] {
   const [, bracketed, plain, digits] =
-    /^(?:https?:\/\/)?(?:\[([^\]]+)\]|([^:/\s]+)):(\d{1,5})\/?$/.exec(text.trim()) ?? [];
+    /^(?:(?:https?|rediss?):\/\/)?(?:\[([^\]]+)\]|([^:/\s]+)):(\d{1,5})\/?$/.exec(text.trim()) ?? [];
   return [bracketed ?? plain ?? '', Number(digits)];
 }
 

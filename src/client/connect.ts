@@ -2,7 +2,7 @@ import { nodeClock } from '../base/node-clock.ts';
 import { randomPrng } from '../base/random-prng.ts';
 import { invalid } from '../common/errors.ts';
 import { openTls } from '../common/tls/open-tls.ts';
-import type { TlsFiles } from '../common/tls/tls-files.ts';
+import type { ClientTls } from '../common/tls/tls-files.ts';
 import type { Client } from './client.ts';
 import { checkNames } from './input.ts';
 import { openClient } from './open-client.ts';
@@ -29,10 +29,13 @@ export async function connect(options: ConnectOptions): Promise<Client> {
 }
 
 /** Validates `tls` for JavaScript callers, because a misspelled option would silently weaken the connection. */
-function tlsFiles(tls: unknown): TlsFiles | null {
+function tlsFiles(tls: unknown): ClientTls | null {
   if (tls === undefined) return null;
   checkNames(tls, optionNames.tls);
-  const files = tls as TlsFiles;
-  if (Object.values(files).every((file) => typeof file === 'string')) return files;
-  throw invalid('tls must be { ca, cert, key }, where each is the path of a PEM file');
+  const { checksHost = true, ...files } = tls as ClientTls;
+  if (Object.values(files).some((file) => typeof file !== 'string'))
+    throw invalid('tls must be { ca, cert, key }, where each is the path of a PEM file');
+  if (typeof checksHost !== 'boolean' || (!checksHost && files.ca === undefined))
+    throw invalid('tls.checksHost must be a boolean, and can be false only with your own ca');
+  return { ...files, checksHost };
 }

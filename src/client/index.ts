@@ -13,5 +13,5 @@ export type { Entry, KeyEntry, StoredValue } from './entry.ts';
 export type { Credentials } from './credentials.ts';
 export type { ClientEvents, ConnectedServer } from './events.ts';
 export type * from './live.ts';
-export type { TlsFiles } from '../common/tls/tls-files.ts';
+export type { ClientTls, TlsFiles } from '../common/tls/tls-files.ts';
 export type * from './options.ts';

@@ -6,6 +6,7 @@ import {
   KvraftError,
   messageOf,
   decoded,
+  PROTECTED_MODE_PREFIX,
   ProtectedModeError,
   type ErrorCode,
 } from '../common/errors.ts';
@@ -264,12 +265,8 @@ export class Link {
   #received(chunk: Buffer): void {
     if (this.#error !== null) return;
     if (this.#liveness !== null) this.#liveness.silentTicks = 0;
-    if (this.#welcome === null && isTextRefusal(chunk)) {
-      this.#fail('OVERLOADED', 'has reached its connection limit', true);
-      return;
-    }
-    if (this.#welcome === null && chunk.toString('latin1').startsWith('HTTP/'))
-      return this.#fail('PROTOCOL', 'responded with HTTP: use its ClientPort or RpcPort instead', false);
+    const failure = this.#welcome === null ? failureInText(this.#name, chunk.toString('latin1')) : null;
+    if (failure !== null) return this.close(failure);
     this.#decoder.push(chunk);
     const fault = decoded(() => {
       for (let payload = this.#decoder.next(); payload !== null; payload = this.#decoder.next()) {
@@ -409,5 +406,16 @@ const UNKNOWN_TO_SERVER = /(unknown request type \d+|invalid operation)$/;
 /** Maps error codes from newer servers, which this client does not know, to `INTERNAL`. */
 const known = (code: string): ErrorCode => (knownCodes.has(code) ? (code as ErrorCode) : 'INTERNAL');
 
-/** Detects the text error that a port shared with the text protocol sends when it is at its connection limit. */
-const isTextRefusal = (chunk: Buffer): boolean => chunk.toString('latin1').startsWith('ERR_INTERNAL');
+/** Recognizes a first response in another protocol. A port that RPC shares with the text protocol or Redis's refuses clients in that one. */
+function failureInText(name: string, text: string): KvraftError | null {
+  if (/^(ERR_INTERNAL|-ERR max number of clients)/.test(text))
+    return new KvraftError('OVERLOADED', `${name} has reached its connection limit`, { retryable: true });
+  if (text.startsWith(`-DENIED ${PROTECTED_MODE_PREFIX}`))
+    return new ProtectedModeError(text.slice('-DENIED '.length).trimEnd());
+  return text.startsWith('HTTP/')
+    ? new KvraftError(
+        'PROTOCOL',
+        `${name} responded with HTTP: use its ClientPort or RpcPort, or the Redis port of a redis-server`,
+      )
+    : null;
+}

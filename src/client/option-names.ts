@@ -1,5 +1,5 @@
 /** The valid option names for each call (see `options.ts`). */
-import type { TlsFiles } from '../common/tls/tls-files.ts';
+import type { ClientTls } from '../common/tls/tls-files.ts';
 import type { QuotaOptions } from './quotas.ts';
 import type { RoleChangeOptions, RoleOptions, TokenOptions, UserOptions } from './access.ts';
 import type { ElectionOptions, LeaseOptions, LockOptions } from './coordination.ts';
@@ -70,7 +70,7 @@ export const optionNames = {
   lock: names<LockOptions>({ ...call, ttl: true }),
   election: names<ElectionOptions>({ ttl: true }),
   observe: names<{ signal?: AbortSignal }>({ signal: true }),
-  tls: names<TlsFiles>({ ca: true, cert: true, key: true }),
+  tls: names<ClientTls>({ ca: true, cert: true, key: true, checksHost: true }),
   watch: names<WatchOptions>({ prefix: true, key: true, fromVersion: true, previous: true, signal: true }),
   connect: names<ConnectOptions>({
     servers: true,

@@ -1,6 +1,6 @@
 import type { Logger } from '../base/logger.ts';
 import type { Credentials } from '../api/rpc/rpc-requests.ts';
-import type { TlsFiles } from '../common/tls/tls-files.ts';
+import type { ClientTls } from '../common/tls/tls-files.ts';
 import type { ServerAddress } from './address.ts';
 
 /** A key or value. Strings are encoded as UTF-8. */
@@ -35,7 +35,7 @@ export interface ConnectOptions {
    * Enables TLS, with the paths of PEM files. Use `{}` if Node.js already trusts the servers' CA. Set `cert`
    * and `key` if the servers require a client certificate.
    */
-  readonly tls?: TlsFiles;
+  readonly tls?: ClientTls;
   /** The user to authenticate as, together with `password`. Both are sent as they are, so use TLS. */
   readonly user?: string;
   /** The password of `user`. */

@@ -1,4 +1,5 @@
 import { readFileSync, statSync } from 'node:fs';
+import { DEFAULT_USER } from '../../api/access-change.ts';
 import { messageOf, misconfigured } from '../../common/errors.ts';
 import { credentialsLines, tryLogin } from '../../common/input/credentials.ts';
 import { decodeLeniently, lineError } from '../../common/input/text.ts';
@@ -16,7 +17,7 @@ const OTHERS = 0o077;
 let asked: Promise<string> | null = null;
 
 /**
- * Finds the credentials in KVRAFT_TOKEN, then KVRAFT_USER and KVRAFT_PASSWORD, then the credentials file.
+ * Finds the credentials in KVRAFT_TOKEN, then KVRAFT_PASSWORD for KVRAFT_USER or `default`, then the credentials file.
  * Returns null if there are none. If a user is set without a password, prompts for it on a terminal.
  */
 export async function findCredentials(
@@ -25,10 +26,9 @@ export async function findCredentials(
 ): Promise<Credentials | null> {
   const { KVRAFT_TOKEN: token = '', KVRAFT_USER: user = '', KVRAFT_PASSWORD: password = '' } = environment;
   if (token !== '') return { token };
-  if (user !== '' && password !== '') return { user, password };
+  if (password !== '') return { user: user || DEFAULT_USER, password };
   const ofContainer = imageLogin(environment);
   if (ofContainer !== null) return ofContainer;
-  if (password !== '') throw misconfigured('KVRAFT_PASSWORD is set without a user: also set KVRAFT_USER');
   const known = savedCredentials(servers, environment, user);
   if (known !== null || user === '') return known;
   if (process.stdin.isTTY) return { user, password: await (asked ??= askSecret(`Password for ${user}: `)) };

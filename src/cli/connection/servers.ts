@@ -6,7 +6,7 @@ import type { Environment } from '../../server/config/fields.ts';
 import { readConfig, type ClusterConfig } from '../../server/config/config.ts';
 import { hasOnlyRedisPort } from '../../server/config/configured-address.ts';
 import { FIRST_PORTS } from '../../server/config/plain-config.ts';
-import type { TlsFiles } from '../../common/tls/tls-files.ts';
+import type { ClientTls, TlsFiles } from '../../common/tls/tls-files.ts';
 import { printNotice } from '../program/errors.ts';
 import { withCurrentMembers } from '../../server/members/cluster-record.ts';
 import { environmentFor, findConfig, type ClusterOptions } from './contexts.ts';
@@ -28,7 +28,7 @@ export interface ServerOptions extends ClusterOptions, TlsFiles {
 export interface ClusterLocation {
   readonly servers: readonly (string | ServerAddress)[];
   /** Omitted if the cluster does not use TLS. */
-  readonly tls?: TlsFiles;
+  readonly tls?: ClientTls;
 }
 
 /**
@@ -55,11 +55,19 @@ export function rememberMembers(
 }
 
 const knownMembers = (options: ServerOptions, { servers, tls }: ClusterLocation): KnownMembers | null =>
-  options.servers === undefined && tls?.ca !== undefined ? new KnownMembers(servers, tls.ca) : null;
+  options.servers === undefined && tls?.ca !== undefined && tls.checksHost !== false
+    ? new KnownMembers(servers, tls.ca)
+    : null;
 
 function configuredCluster(options: ServerOptions, environment: Environment): ClusterLocation {
   const location = findServers(options, environmentFor(options, environment));
-  return { ...location, ...tlsOf(options, location.tls) };
+  const { tls } = { ...location, ...tlsOf(options, location.tls) };
+  if (tls === undefined) return location;
+  // The servers of a `redis-server` find each other by IP addresses, which their certificates need not name.
+  const isRedis = location.servers.every(
+    (server) => typeof server === 'string' && server.startsWith('rediss://'),
+  );
+  return { ...location, tls: { ...tls, ...(isRedis && tls.ca !== undefined && { checksHost: false }) } };
 }
 
 /** Reads a server's configuration, with the members that it knows today. */
@@ -72,7 +80,7 @@ function findServers(options: ServerOptions, environment: Environment): ClusterL
   if (config !== null) return configuredServers(config, environment);
   const named = (text: string, where: string): ClusterLocation => ({
     servers: splitServers(text, where),
-    ...(text.includes('https://') && { tls: {} }),
+    ...(/(https|rediss):\/\//.test(text) && { tls: {} }),
     ...tlsOf({ ca, cert, key }),
   });
   if (options.servers !== undefined) return named(options.servers, '--servers');

@@ -7,3 +7,9 @@ export interface TlsFiles {
   /** The private key of `cert`, without a passphrase. */
   readonly key?: string;
 }
+
+/** How a client uses TLS. */
+export interface ClientTls extends TlsFiles {
+  /** With `false`, any certificate that `ca` has signed is accepted for any server, as by Redis's replicas and `redis-cli`. */
+  readonly checksHost?: boolean;
+}

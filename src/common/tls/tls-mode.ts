@@ -1,4 +1,4 @@
-import type { TlsFiles } from './tls-files.ts';
+import type { ClientTls } from './tls-files.ts';
 
 /**
  * The steps from plaintext to TLS. With `allow` and `prefer`, all ports accept both. A server connects to its
@@ -7,11 +7,9 @@ import type { TlsFiles } from './tls-files.ts';
 export const tlsModes = ['allow', 'prefer', 'require'] as const;
 export type TlsMode = (typeof tlsModes)[number];
 
-export interface TlsSettings extends TlsFiles {
+export interface TlsSettings extends ClientTls {
   /** Default: `require`. */
   readonly mode?: TlsMode;
-  /** False accepts a server's certificate for any host, as a Redis replica does. */
-  readonly checksHost?: boolean;
 }
 
 /** Returns `tls` if outgoing connections use it, or null if they use plaintext. */

@@ -162,6 +162,10 @@ export class AdminClient {
 
   async #collectStatus(): Promise<Statuses> {
     const discovery = this.#discovery;
+    if (discovery?.described[0].isRedisPort === true) {
+      const { servers } = await discovery.ports.ask('cluster-members', {});
+      return { rows: servers.map((row) => supportedRow(row.id, row)), monitors: [] };
+    }
     const [servers, monitors] = await Promise.all([
       discovery === null
         ? this.#askConfigured()

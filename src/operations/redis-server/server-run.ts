@@ -27,9 +27,9 @@ import { startMember, type Launcher, type MemberSetup, type Run } from './member
 import { redisSource } from './own-server.ts';
 import { credentialsOf, networkOf } from './replicas/contact.ts';
 import { isCache, replicaConfigOf } from './replicas/replica-config.ts';
-import { successorOf } from './replicas/own-address.ts';
+import { successorOf, usesTls } from './replicas/own-address.ts';
 import { Saves } from './saves.ts';
-import { notifyReady } from './surroundings.ts';
+import { httpPortOf, notifyReady } from './surroundings.ts';
 import type { Translation } from './translate.ts';
 import { setUsers } from './users.ts';
 import type { Volume } from './volume.ts';
@@ -55,6 +55,8 @@ async function redisSettingsOf(
   const keys = await openTls(tls.port === 0 ? null : { cert, key, ...(tls.ca !== '' && { ca }) }, logger);
   return {
     ...translation,
+    httpPort: httpPortOf(process.env, translation),
+    usesTls: usesTls(translation),
     isMemoryOnly: isCache(translation),
     tls: keys && { ...tls, keys, directory, files: { cert: tls.cert, key: tls.key, ca: tls.ca } },
     socket: socket.path === '' ? null : { ...socket, path: resolve(directory, socket.path) },
@@ -71,14 +73,17 @@ const isLocal = ({ bind, port, tls }: PortSettings): boolean =>
   bind.every((address) => isLoopback(bindName(address))) || (port === 0 && tls === null);
 
 function logReady(settings: RedisSettings, logger: Logger): void {
-  const { bind, port, tls, socket, acl, isProtected } = settings;
+  const { bind, port, httpPort, tls, socket, acl, isProtected } = settings;
   if (isProtected && acl.wasDefaultOpen && !isLocal(settings))
     logger.warn(
       {},
       'protected mode refuses clients on other addresses: set requirepass, or protected-mode no',
     );
   // Tools such as Testcontainers wait for these words.
-  logger.info({ bind, port, tlsPort: tls?.port, unixsocket: socket?.path }, 'Ready to accept connections');
+  logger.info(
+    { bind, port, tlsPort: tls?.port, httpPort: httpPort || undefined, unixsocket: socket?.path },
+    'Ready to accept connections',
+  );
 }
 
 function warnOfDisk({ volume }: Volume, logger: FailureLog): void {

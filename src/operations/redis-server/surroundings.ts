@@ -7,6 +7,7 @@ import type { Logger } from '../../base/logger.ts';
 import { orNull } from '../../base/or-null.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { messageOf } from '../../common/errors.ts';
+import { trimWord } from '../../common/input/words.ts';
 import type { Environment } from '../../server/config/fields.ts';
 import { failure, propertiesOf } from '../install/system.ts';
 import { invalid } from './syntax.ts';
@@ -22,6 +23,24 @@ export function checkEnvironment(environment: Environment, isOpen: boolean): voi
     throw invalid(
       `${variable} does not apply to redis-server, so clients would need no password: set requirepass, or unset the variable`,
     );
+}
+
+/** The value of KVRAFT_HTTP_PORT, or 0 for none. Throws `INVALID_CONFIG`. */
+export function httpPortOf(
+  environment: Environment,
+  { port, tls }: Pick<Translation, 'port' | 'tls'>,
+): number {
+  const text = trimWord(environment['KVRAFT_HTTP_PORT'] ?? '');
+  // Kubernetes sets such a value in all pods beside a Service that is named kvraft-http.
+  if (text === '' || text.startsWith('tcp://')) return 0;
+  const httpPort = Number(text);
+  if (!/^\d+$/.test(text) || httpPort > 65_535)
+    throw invalid(
+      `KVRAFT_HTTP_PORT must be a port number such as 8100, or 0 for none, but is ${JSON.stringify(text)}`,
+    );
+  if (httpPort !== 0 && [port, tls.port].includes(httpPort))
+    throw invalid(`KVRAFT_HTTP_PORT must differ from the Redis port ${httpPort}: use another, such as 8100`);
+  return httpPort;
 }
 
 const isAwaited = ({ isSupervised }: Translation): boolean =>

@@ -22,10 +22,12 @@ export interface ListenerOptions extends ClientPortOptions {
   readonly tls?: TlsAcceptor | null;
   /** The client threads that hold the sockets, or null if this thread holds them. */
   readonly threads?: ClientThreads | null;
+  /** Provides the connections, instead of a new port. */
+  readonly source?: ClientPort;
   /** Only without `threads`. */
   readonly divert?: Divert;
   /** Determines the user of a client that has not logged in, whatever its certificate says. */
-  readonly identity?: Pick<Peer, 'certificate' | 'isLegacyPort'>;
+  readonly identity?: Pick<Peer, 'certificate' | 'isLegacyPort' | 'redisRules'>;
   /** Returns false if the connection must be closed at once, whatever its protocol. */
   readonly admits?: ((peer: Peer) => boolean) | undefined;
   /** Returns the message with which to refuse a client, or null to accept it. Only a `SocketListener` calls it. */
@@ -41,11 +43,12 @@ export function clientPort({
   tls = null,
   identity,
   admits,
+  source,
   ...options
 }: ListenerOptions): ClientPort {
   const { onException, inFlightBytesMax } = options.admission;
   const portOptions = { ...options, tlsWriteBytes: TLS_WRITE_PART * inFlightBytesMax };
-  const port = threads === null ? new SocketPort({ ...portOptions, tls }) : threads.port(portOptions);
+  const port = source ?? threads?.port(portOptions) ?? new SocketPort({ ...portOptions, tls });
   return {
     get port() {
       return port.port;

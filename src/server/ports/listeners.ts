@@ -4,9 +4,7 @@ import type { LegacyAccessInput } from '../config/input.ts';
 import { loginProtocolsOf } from '../config/legacy-access.ts';
 import type { Peer } from '../service/access/peer.ts';
 import { refusedPart } from '../listeners/admission.ts';
-import { HttpHosts } from '../protocols/http/http-hosts.ts';
-import { excessConnectionsMax, HttpListener } from '../protocols/http/http-listener.ts';
-import { LoginCookie } from '../protocols/http/http-login-cookie.ts';
+import { excessConnectionsMax } from '../protocols/http/http-listener.ts';
 import { LeaderWatch } from '../listeners/leader-watch.ts';
 import { LazyListener, type Listener } from '../listeners/listener.ts';
 import { memcachedListener } from '../protocols/memcached/memcached-listener.ts';
@@ -20,11 +18,7 @@ import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
 import type { TlsUsage } from '../listeners/tls-usage.ts';
 import { textDialects, type TextDialect } from '../protocols/text/wire/text-dialects.ts';
 import { listenerName, type ListenerConfig, type Protocol } from '../config/listeners.ts';
-import type { ClusterConfig } from '../config/config.ts';
-import { consolePage, labPage } from './web-pages.ts';
-import type { Directory } from '../peers/directory.ts';
-import { adminRoutes } from '../admin/http-routes.ts';
-import { httpPages } from './http-pages.ts';
+import { httpHostsOf, httpListener } from './http-port.ts';
 import { etcdBackend } from './etcd-backend.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { memcachedFacts } from './memcached-facts.ts';
@@ -54,18 +48,9 @@ const factories: { readonly [P in Protocol]: ListenerFactory<P> } = {
   rpc: (_listener, options, { rpc }) => rpcListener(options, rpc),
   memcached: ({ port }, options, context) =>
     memcachedListener({ ...options, facts: memcachedFacts(port, context) }),
-  http: (_listener, options, context) => {
-    const { config, directory, replicator } = context;
-    return new HttpListener({
-      ...options,
-      isDraining: context.isDraining,
-      cookie: new LoginCookie(() => replicator.clusterId),
-      hosts: new HttpHosts(() => namesOf(config, directory)),
-      routes: [...httpPages(context), ...adminRoutes(context), ...consolePage(), labPage()],
-    });
-  },
+  http: (_listener, options, context) => httpListener(options, context),
   etcd: (_listener, options, context) => {
-    const hosts = new HttpHosts(() => namesOf(context.config, context.directory));
+    const hosts = httpHostsOf(context);
     return new LazyListener(async () => {
       const [{ etcdListener }, { GrpcCounts }, { etcdPages }] = await Promise.all([
         import('../protocols/etcd/etcd-listener.ts'),
@@ -107,12 +92,6 @@ function legacyRedisPort(
   };
   return { config, listener: new LazyListener(open) };
 }
-
-/** The host names that clients may use for the servers. */
-const namesOf = ({ httpHosts }: ClusterConfig, { servers }: Directory): string[] => [
-  ...servers.map(({ hostname }) => hostname),
-  ...httpHosts,
-];
 
 /**
  * Builds the redirects for a dialect that has them. Each points to the server's port for the same dialect, or

@@ -1,12 +1,15 @@
-/** The ports and the Unix socket of a `redis.conf`. They have their own addresses and TLS, and follow Redis's rules for access. */
+/** The ports and the Unix socket of a `redis.conf`, and the HTTP port beside them. They have their own addresses and TLS, and follow Redis's rules for access. */
 import { chmodSync, lstatSync, rmSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Logger } from '../../base/logger.ts';
-import { isLocalAddress, isLoopback } from '../../base/loopback.ts';
+import { RPC_PREAMBLE } from '../../api/rpc/rpc-handshake.ts';
+import { isLoopback } from '../../base/loopback.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
+import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { AccessView } from '../../state/access/access.ts';
 import type { RedisSurvey } from '../admin/adoption-requests.ts';
 import type { ClientPortOptions } from '../listeners/client-port.ts';
+import { DivertedPort } from '../listeners/diverted-port.ts';
 import type { Listener } from '../listeners/listener.ts';
 import { backlogOf } from '../listeners/socket-port.ts';
 import type { Divert } from '../listeners/socket-stream.ts';
@@ -14,11 +17,14 @@ import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
 import { needsNoPassword } from '../protocols/redis/acl/logins.ts';
 import type { Certificates, Fields } from '../protocols/redis/cluster-view.ts';
 import { RedisListener } from '../protocols/redis/redis-listener.ts';
+import { rpcListener } from '../protocols/rpc/rpc-listener.ts';
 import type { Peer } from '../service/access/peer.ts';
+import { httpListener } from './http-port.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { redisCluster } from './redis-cluster.ts';
 import type { Snapshots } from '../protocols/redis/snapshots.ts';
 import { bindName, PROTECTED, WILDCARDS } from './bind-address.ts';
+import { PortRules } from './redis-rules.ts';
 import type { RedisSettings } from './redis-settings.ts';
 
 const yesNo = (flag: boolean): string => (flag ? 'yes' : 'no');
@@ -91,6 +97,8 @@ export class RedisPorts implements Listener {
   readonly #settings: RedisSettings;
   readonly #context: ListenerContext;
   readonly #acceptor: TlsAcceptor | null;
+  /** Like Redis's ports together, it accepts plaintext too unless `port` is 0. */
+  readonly #httpAcceptor: TlsAcceptor | null;
   readonly #parts: RedisParts;
   readonly #listeners: Listener[] = [];
 
@@ -100,8 +108,11 @@ export class RedisPorts implements Listener {
     this.#settings = settings;
     this.#context = context;
     this.#parts = parts;
-    this.#acceptor =
-      tls && new TlsAcceptor({ ...context, tls: tls.keys, wantsCertificate: tls.wantsCertificate });
+    const acceptorFor = (mode: TlsMode): TlsAcceptor | null =>
+      tls &&
+      new TlsAcceptor({ ...context, tls: tls.keys.withMode(mode), wantsCertificate: tls.wantsCertificate });
+    this.#acceptor = acceptorFor('require');
+    this.#httpAcceptor = acceptorFor(port === 0 ? 'require' : 'prefer');
   }
 
   get connections(): number {
@@ -114,17 +125,19 @@ export class RedisPorts implements Listener {
 
   /** The ports at which other machines need neither a password nor a certificate. */
   get openPorts(): number[] {
-    const { bind, port, tls, acl, isProtected } = this.#settings;
+    const { bind, port, httpPort, tls, acl, isProtected } = this.#settings;
     if (isProtected || bind.every((address) => isLoopback(bindName(address)))) return [];
     if (!needsNoPassword(acl, this.#context.service.gate.access)) return [];
-    return [port, tls?.wantsCertificate === false ? tls.port : 0].filter((each) => each !== 0);
+    const open = [port, tls?.wantsCertificate === false ? tls.port : 0].filter((each) => each !== 0);
+    return httpPort !== 0 && (open.length > 0 || tls === null) ? [...open, httpPort] : open;
   }
 
   async start(): Promise<void> {
-    const { bind, port, tls, socket } = this.#settings;
+    const { bind, port, httpPort, tls, socket } = this.#settings;
     for (const address of bind) {
-      if (port !== 0) await this.#bind(address, port, null);
-      if (tls !== null) await this.#bind(address, tls.port, this.#acceptor);
+      if (port !== 0) await this.#bind(address, port, (at) => this.#openRedis(at, null));
+      if (tls !== null) await this.#bind(address, tls.port, (at) => this.#openRedis(at, this.#acceptor));
+      if (httpPort !== 0) await this.#bind(address, httpPort, (at) => this.#openHttp(at));
     }
     if (socket !== null) await this.#openSocket(socket.path, socket.mode);
     if (this.#listeners.length === 0)
@@ -136,16 +149,22 @@ export class RedisPorts implements Listener {
 
   stop(done: () => void): void {
     this.#acceptor?.close();
+    this.#httpAcceptor?.close();
     const stops = this.#listeners.map((listener) => new Promise<void>((stopped) => listener.stop(stopped)));
     const { isDraining, connected } = this.#context.service.redis.clients;
     // Only the client that has sent SHUTDOWN is left, and it waits for the end of the process.
     void Promise.all(isDraining && connected.size > 0 ? [] : stops).then(done);
   }
 
-  async #bind(address: string, port: number, tls: TlsAcceptor | null): Promise<void> {
+  /** Opens a port at an address of the directive `bind`. */
+  async #bind(
+    address: string,
+    port: number,
+    open: (options: ClientPortOptions) => Promise<void>,
+  ): Promise<void> {
     const name = bindName(address);
     try {
-      await this.#open({ host: WILDCARDS[name] ?? name, port, ipv6Only: name.includes(':') }, tls);
+      await open({ host: WILDCARDS[name] ?? name, port, ipv6Only: name.includes(':') });
     } catch (error) {
       const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;
       if (code !== 'EAFNOSUPPORT' && !(code === 'EADDRNOTAVAIL' && name !== address)) throw error;
@@ -155,16 +174,44 @@ export class RedisPorts implements Listener {
 
   async #openSocket(path: string, mode: number): Promise<void> {
     if (lstatSync(path, { throwIfNoEntry: false })?.isSocket() === true) rmSync(path);
-    const opened = this.#open({ host: null, port: this.port, path }, null);
+    const opened = this.#openRedis({ host: null, port: this.port, path }, null);
     // The socket already exists, and has not yet accepted a client.
     if (mode !== 0 && lstatSync(path, { throwIfNoEntry: false })?.isSocket() === true) chmodSync(path, mode);
     await opened;
   }
 
-  async #open(address: ClientPortOptions, tls: TlsAcceptor | null): Promise<void> {
+  /** In Redis, a certificate does not replace a password. */
+  #optionsAt(address: ClientPortOptions, tls: TlsAcceptor | null) {
     const { service, clock, logger, admission } = this.#context;
-    const { acl, isProtected, replication, tls: ownTls } = this.#settings;
-    const { snapshots } = this.#parts;
+    const shared = { service, clock, logger, admission, settings: service.settings.requests };
+    const redisRules = new PortRules(this.#settings, this.#parts.snapshots, this.#context, tls !== null);
+    return { ...address, ...this.#settings.tcp, ...shared, tls, identity: { certificate: null, redisRules } };
+  }
+
+  async #add(listener: Listener): Promise<void> {
+    await listener.start();
+    this.#listeners.push(listener);
+  }
+
+  #openHttp(address: ClientPortOptions): Promise<void> {
+    const options = this.#optionsAt(address, this.#httpAcceptor);
+    const whyNotReady = (): string =>
+      options.identity.redisRules.whyUnavailable || this.#context.whyNotReady();
+    return this.#add(httpListener(options, { ...this.#context, whyNotReady }));
+  }
+
+  /** The first bytes of a connection show whether it is from a client of Redis or of RPC, or from another server. */
+  async #openRedis(address: ClientPortOptions, tls: TlsAcceptor | null): Promise<void> {
+    const { acl, replication, tls: ownTls } = this.#settings;
+    const { snapshots, adopt } = this.#parts;
+    const { clock, logger, rpc } = this.#context;
+    const options = this.#optionsAt(address, tls);
+    const source = new DivertedPort(address.port, clock);
+    const divert: Divert = (socket, first) => {
+      if (!first.subarray(0, RPC_PREAMBLE.length).equals(RPC_PREAMBLE)) return adopt(socket, first);
+      source.take(socket, first);
+      return true;
+    };
     const cluster = {
       ...redisCluster(
         { protocol: 'redis', port: address.port },
@@ -173,20 +220,11 @@ export class RedisPorts implements Listener {
       ),
       acl,
     };
-    const refuseRemote = (peer: Peer): Buffer | null =>
-      isLocalAddress(peer.address) || !needsNoPassword(acl, service.gate.access) ? null : PROTECTED;
+    const screen = (peer: Peer): Buffer | null =>
+      options.identity.redisRules.protectedModeRefusal(peer) === null ? null : PROTECTED;
     const listener = new RedisListener({
-      ...{
-        ...address,
-        ...this.#settings.tcp,
-        tls,
-        divert: this.#parts.adopt,
-        service,
-        clock,
-        logger,
-        admission,
-        settings: service.settings.requests,
-      },
+      ...options,
+      divert,
       cluster: {
         ...cluster,
         snapshots,
@@ -199,11 +237,9 @@ export class RedisPorts implements Listener {
           ...replication.parameters,
         },
       },
-      // In Redis, a certificate does not replace a password.
       identity: { certificate: null },
-      ...(isProtected && address.path === undefined && { screen: refuseRemote }),
+      ...(address.path === undefined && { screen }),
     });
-    await listener.start();
-    this.#listeners.push(listener);
+    await Promise.all([this.#add(listener), this.#add(rpcListener({ ...options, source }, rpc))]);
   }
 }

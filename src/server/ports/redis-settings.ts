@@ -21,6 +21,10 @@ export interface RedisSettings {
   readonly bind: readonly string[];
   /** 0 for none. */
   readonly port: number;
+  /** The port of the console and the metrics at the same addresses, or 0 for none. */
+  readonly httpPort: number;
+  /** Whether the server announces its TLS port to the others. */
+  readonly usesTls: boolean;
   readonly tls: {
     readonly port: number;
     readonly keys: Tls;

@@ -227,6 +227,7 @@ export class Server implements OpenServer {
       describe: (principal): ServerDescription => ({
         status: visibleStatus(this.status(), principal),
         members: membersOf(config, directory.servers),
+        ...(principal.peer.redisRules && { isRedisPort: true }),
       }),
     });
     const keys = new KeyStore({ ...setup, host: own.hostname, nowMs: () => clock.wallMs() });

@@ -15,6 +15,8 @@ export interface ServerDescription {
   readonly status: ServerStatus;
   /** The members as known to this server. */
   readonly members: Members;
+  /** Set at a Redis port. A command may be unable to reach the addresses that the other servers announce. */
+  readonly isRedisPort?: true;
 }
 
 /** `servers` is the server's current list of members, which can differ from the configuration. */

@@ -53,6 +53,9 @@ export class HttpLogins {
       if (refusal !== null) return answer(refusal);
       const { login } = principal;
       assert(typeof login?.by === 'object', 'the gate admits only a valid password or token');
+      // The token would also be valid at ports without these rules.
+      const denial = principal.peer.redisRules?.denialOf(login.user, false) ?? null;
+      if (denial !== null) return answer(denial);
       const { by } = login;
       // A login token cannot be exchanged for a newer one.
       if ('token' in by && gate.access.users.get(login.user)?.tokens[by.token]?.isLogin === true)

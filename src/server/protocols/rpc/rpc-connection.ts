@@ -12,6 +12,7 @@ import {
   RPC_VERSION,
   type RpcHello,
   type RpcRefusal,
+  type RpcServerAddress,
 } from '../../../api/rpc/rpc-handshake.ts';
 import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
 import { encodeReply } from '../../../api/rpc/rpc-replies.ts';
@@ -171,7 +172,7 @@ export class RpcConnection implements ClientConnection {
     this.#decoder.frameBytesMax = rpcLimits.frameBytesMax;
     const { engine, serverId, settings } = this.#setup;
     const { keyBytesMax, valueBytesMax } = settings;
-    const servers = this.#setup.servers();
+    const servers = this.#servers;
     const { clusterId } = engine.status();
     const leaderId = engine.leaderServer();
     const server = { clusterId, serverId, leaderId, servers, keyBytesMax, valueBytesMax };
@@ -183,7 +184,11 @@ export class RpcConnection implements ClientConnection {
   /** Sends the client the current server list and size limits, after one of them has changed. */
   sendNotice(): void {
     const sizes = (this.#clientFeatures & clientFeature.sizes) === 0 ? null : this.#setup.settings;
-    if (this.#isOpen) this.#write(encodeReply.notice({ servers: this.#setup.servers(), sizes }));
+    if (this.#isOpen) this.#write(encodeReply.notice({ servers: this.#servers, sizes }));
+  }
+
+  get #servers(): readonly RpcServerAddress[] {
+    return this.#execution.principal.peer.redisRules?.servers ?? this.#setup.servers();
   }
 
   #refusalOf({ version, clusterId }: RpcHello): RpcRefusal | null {
@@ -192,6 +197,9 @@ export class RpcConnection implements ClientConnection {
       const message = `this server supports protocol version ${RPC_VERSION}, not ${version}: use a client of the same release`;
       return { code: 'UNSUPPORTED_VERSION', message, retryable: false };
     }
+    // The client would otherwise commit to a cluster that this server may be about to leave.
+    const reason = this.#execution.principal.peer.redisRules?.whyUnavailable ?? '';
+    if (reason !== '') return { code: 'UNREACHABLE', message: reason, retryable: true };
     if (own === '') {
       return { code: 'UNREACHABLE', message: 'the cluster has not been bootstrapped yet', retryable: true };
     }

@@ -160,6 +160,8 @@ export class Gate implements PrincipalHost {
     isStale = false,
   ): void {
     const done = (refusal: KvraftError | null): void => principal.guard.run(callback, refusal);
+    const shutOut = principal.peer.redisRules?.protectedModeRefusal(principal.peer) ?? null;
+    if (shutOut !== null) return this.#setup.clock.defer(() => done(shutOut));
     if (
       'token' in credentials &&
       SECRET_PROTOCOLS.has(principal.protocol) &&
@@ -264,7 +266,8 @@ export class Gate implements PrincipalHost {
         done(login?.user === name ? login : null);
       });
     }
-    if (protocol !== passwordProtocol && peer.isOwner !== true)
+    const { redisRules } = peer;
+    if (protocol !== passwordProtocol && redisRules === undefined && peer.isOwner !== true)
       return clock.defer(() =>
         done(
           unauthenticated(`this server accepts passwords only on its ${passwordProtocol} port: use a token`),
@@ -272,16 +275,23 @@ export class Gate implements PrincipalHost {
       );
     const user = this.access.users.get(name);
     const hash = user?.password ?? null;
+    const isAsInRedis = protocol === 'redis' || redisRules !== undefined;
     const checked = (matches: boolean | KvraftError): void => {
       if (matches instanceof KvraftError) done(matches);
-      else if (!matches || user === undefined || hash === null) done(null);
-      else if (isRedisPassword(hash) && protocol !== 'redis' && peer.isOwner !== true) {
+      else if (
+        !matches ||
+        user === undefined ||
+        hash === null ||
+        redisRules?.admitsLogin(name, password) === false
+      )
+        done(null);
+      else if (isRedisPassword(hash) && !isAsInRedis && peer.isOwner !== true) {
         this.#recordFailure(principal, credentials);
         this.legacy.noteRefusedPassword(principal, name);
         done(unauthenticated(REDIS_PASSWORD_ELSEWHERE));
       } else done({ user: name, id: user.id, by: { password: hash } });
     };
-    if (hash?.input === 'none') clock.defer(() => checked(protocol === 'redis'));
+    if (hash?.input === 'none') clock.defer(() => checked(isAsInRedis));
     else this.#verifier.check({ address: peer.address, user: name, password, hash }, checked);
   }
 

@@ -1,4 +1,5 @@
 import type { Guard } from '../../../common/guard.ts';
+import type { RedisRules } from './redis-rules.ts';
 
 /** The remote end of a connection. */
 export interface Peer {
@@ -14,6 +15,8 @@ export interface Peer {
   readonly isEncrypted?: true;
   /** Set at the TLS port that an adopted server has kept from its `redis.conf`. */
   readonly isLegacyPort?: true;
+  /** Set for a client of RPC or HTTP at the addresses of a `redis.conf`. */
+  readonly redisRules?: RedisRules;
   /** Set for the program that embeds the server. It has all permissions unless it logs in as a user. */
   readonly isOwner?: true;
   /** The connection's guard; absent if exceptions are not caught. */

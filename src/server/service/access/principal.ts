@@ -104,7 +104,8 @@ export class Principal {
     if (areUsersUnknown) return migrating();
     if (whyClosed !== '' && !access.isOn) return unauthenticated(`authentication required: ${whyClosed}`);
     const mode = this.isShutOut ? this.#host.protectedMode : null;
-    return mode === null ? authenticationRequired() : new ProtectedModeError(mode.refusal);
+    if (mode !== null) return new ProtectedModeError(mode.refusal);
+    return this.peer.redisRules?.protectedModeRefusal(this.peer) ?? authenticationRequired();
   }
 
   /** Counts and logs a request of this client that exceeds a limit. */
@@ -216,9 +217,10 @@ export class Principal {
 
   /** The login of a client that has presented no credentials. */
   #impliedLogin(): Login | null {
-    const { certificate } = this.peer;
+    const { certificate, redisRules } = this.peer;
     const named = certificate === null ? null : this.#host.byCertificate(certificate);
-    return named ?? (this.#host.legacy.admitsAnonymous(this) ? this.#host.byCertificate(DEFAULT_USER) : null);
+    const isOpen = redisRules?.isDefaultOpen ?? this.#host.legacy.admitsAnonymous(this);
+    return named ?? (isOpen ? this.#host.byCertificate(DEFAULT_USER) : null);
   }
 
   /** False if the client would be a legacy client with this login, and the cluster does not admit that here. */
@@ -253,8 +255,10 @@ export class Principal {
     const login = this.#login;
     // An owner that has presented credentials does not get all permissions back when a login fails.
     if (login === null) return this.peer.isOwner === true && this.#goesByCertificate ? ALL_PERMISSIONS : null;
-    const isValid = this.#host.isValid(login) && this.isAdmittedAs(login);
-    return isValid ? this.#host.access.permissionsOf(login.user) : null;
+    if (!this.#host.isValid(login) || !this.isAdmittedAs(login)) return null;
+    const { redisRules } = this.peer;
+    if (redisRules?.protectedModeRefusal(this.peer)) return null;
+    return (redisRules ?? this.#host.access).permissionsOf(login.user);
   }
 }
 

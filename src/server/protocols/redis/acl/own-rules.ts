@@ -1,6 +1,7 @@
 /** A server whose configuration differs from its cluster's allows its clients only what both allow. */
 import type { RedisError } from '../../../../api/redis/reply.ts';
 import { sha256Of } from '../../../../common/password-hash.ts';
+import type { AccessView } from '../../../../state/access/access.ts';
 import { commandDenial, patternDenial, type Permissions } from '../../../../state/access/permissions.ts';
 import { option } from '../../../../state/redis/arguments.ts';
 import type { CommandRow } from '../../../../state/redis/command.ts';
@@ -25,14 +26,27 @@ function permissionsFor(user: AclUser): Permissions {
   return cache.get(user) as Permissions;
 }
 
-/** Without a `password`, whether the user needs none. The users of kvraft's own commands are in no file. */
-export function admitsLogin(
+/** Null if the rules lack the user. */
+export function ownPermissions({ users }: OwnRules, name: string): Permissions | null {
+  const user = users.get(name);
+  return user === undefined ? null : permissionsFor(user);
+}
+
+export const admitsLogin = (
   { setup }: Pick<RedisClient, 'setup'>,
   name: string,
   password: string | null,
+): boolean =>
+  ownRulesAdmit(setup.cluster.replication?.ownRules ?? null, setup.service.gate.access, name, password);
+
+/** Without a `password`, whether the user needs none. The users of kvraft's own commands are in no file. */
+export function ownRulesAdmit(
+  rules: OwnRules | null,
+  access: AccessView,
+  name: string,
+  password: string | null,
 ): boolean {
-  const rules = setup.cluster.replication?.ownRules ?? null;
-  if (rules === null || !isDeclared(setup.service.gate.access, name)) return true;
+  if (rules === null || !isDeclared(access, name)) return true;
   const user = rules.users.get(name);
   if (user?.isOn !== true) return false;
   return user.acceptsAnyPassword || (password !== null && user.passwords.includes(sha256Of(password)));
