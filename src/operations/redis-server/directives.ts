@@ -437,7 +437,7 @@ const operation: readonly Row[] = [
   warned(
     'lua-time-limit busy-reply-threshold',
     /^5000$/,
-    'scripts have a work budget instead: see the setting `redisWorkMsMax`',
+    'scripts have a work budget instead: raise `redisWorkMsBase` with `kvraft settings set`',
   ),
   warned(
     'client-query-buffer-limit',
