@@ -124,7 +124,7 @@ export class Saves implements Snapshots {
     };
     this.#rules = translation.saveRules;
     this.#isAppendOnly = translation.files.isAppendOnly;
-    this.#noteSettings();
+    this.#noteSettings(this.#isAppendOnly);
     this.#savedVersion = volume.record.version;
     this.#savedMs = clock.monotonicMs();
     this.lastSaveS = Math.floor(clock.wallMs() / 1_000);
@@ -146,9 +146,10 @@ export class Saves implements Snapshots {
   }
 
   set isAppendOnly(isOn: boolean) {
-    if (isOn && !this.#isAppendOnly) this.rewrite();
+    const isNew = isOn && !this.#isAppendOnly;
+    if (isNew) this.rewrite();
     this.#isAppendOnly = isOn;
-    this.#noteSettings();
+    this.#noteSettings(isNew);
   }
 
   get isLoading(): boolean {
@@ -287,13 +288,13 @@ export class Saves implements Snapshots {
     return this.#savedVersion === null ? Math.max(1, version) : version - this.#savedVersion;
   }
 
-  #noteSettings(): void {
+  #noteSettings(startsAppendOnly = false): void {
     const { logger } = this.#parts;
     if (this.#appliedRules.length === 0) logger.forget('redis-dump');
-    if (!this.#isAppendOnly) return logger.applied('appendonly');
+    if (!startsAppendOnly) return;
     // Redis would keep this file current, so a backup job may copy it without sending a command.
-    logger.ignoring(
-      'appendonly',
+    logger.warn(
+      {},
       'appendonly: every write is on disk, but only saves and BGREWRITEAOF update the append-only file: let a backup job send SAVE, and copy the snapshot',
     );
   }

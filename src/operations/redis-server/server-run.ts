@@ -86,10 +86,10 @@ function logReady(settings: RedisSettings, logger: Logger): void {
   );
 }
 
-function warnOfDisk({ volume }: Volume, logger: FailureLog): void {
+function warnOfDisk({ volume }: Volume, logger: Logger): void {
   if (isTmpfs(statfsSync(volume))) return;
-  logger.ignoring(
-    'save',
+  logger.warn(
+    {},
     `save "" does not keep the data off the disk: kvraft stores every write in ${volume}, and a restart keeps the keys. No command returns a deleted value, but its bytes can stay in the files until you run kvraft compact. To keep the data in memory, put the directory on a tmpfs`,
   );
 }
