@@ -64,7 +64,7 @@ ENV NODE_ENV=production \
 VOLUME /data
 WORKDIR /data
 # Like those images, this one has no health check, which would have to know the container's port, TLS files and password.
-EXPOSE 6379 26379
+EXPOSE 6379 8100 26379
 ENTRYPOINT ["docker-entrypoint.sh"]
 CMD ["redis-server"]
 

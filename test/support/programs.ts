@@ -6,7 +6,7 @@ import { delimiter, join } from 'node:path';
 /** The programs that `test/third-party/programs/install.mjs` installs. */
 export const programNames = [
   ...['etcd', 'etcdctl', 'h2load'],
-  ...['nutcracker', 'haproxy', 'promtool'],
+  ...['nutcracker', 'haproxy', 'promtool', 'prometheus', 'prometheus-redis-exporter'],
   ...['kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm'],
   ...['patroni', 'patronictl', 'postgres', 'initdb', 'pg_ctl', 'psql'],
   ...['chromium', 'nginx', 'redis-server', 'valkey-server', 'kvrocks'],

@@ -223,12 +223,13 @@ export class Listeners {
     return this.#acceptor?.usage ?? null;
   }
 
-  /** The status of each listener, in configuration order. */
+  /** The status of each listener, in configuration order. The HTTP port of a `redis.conf` stands for the server's local one. */
   status(): ListenerStatus[] {
     return this.#listeners.map(({ config, listener }) => ({
       name: listenerName(config),
       port: config.port,
       connections: listener.connections,
+      ...(config.protocol === 'http' && this.#redisPorts?.httpStatus),
     }));
   }
 }

@@ -19,6 +19,7 @@ import type { Certificates, Fields } from '../protocols/redis/cluster-view.ts';
 import { RedisListener } from '../protocols/redis/redis-listener.ts';
 import { rpcListener } from '../protocols/rpc/rpc-listener.ts';
 import type { Peer } from '../service/access/peer.ts';
+import type { ListenerStatus } from '../status/parts.ts';
 import { httpListener } from './http-port.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { redisCluster } from './redis-cluster.ts';
@@ -86,6 +87,9 @@ function surveyOf(settings: RedisSettings, access: AccessView): RedisSurvey {
   };
 }
 
+const connectionsOf = (listeners: readonly Listener[]): number =>
+  listeners.reduce((sum, { connections }) => sum + connections, 0);
+
 export interface RedisParts {
   readonly snapshots: Snapshots;
   /** Takes the connections of the other servers. */
@@ -101,6 +105,7 @@ export class RedisPorts implements Listener {
   readonly #httpAcceptor: TlsAcceptor | null;
   readonly #parts: RedisParts;
   readonly #listeners: Listener[] = [];
+  readonly #httpListeners: Listener[] = [];
 
   constructor(settings: RedisSettings, parts: RedisParts, context: ListenerContext) {
     const { port, tls } = settings;
@@ -116,7 +121,13 @@ export class RedisPorts implements Listener {
   }
 
   get connections(): number {
-    return this.#listeners.reduce((sum, { connections }) => sum + connections, 0);
+    return connectionsOf(this.#listeners);
+  }
+
+  /** Null without an HTTP port. */
+  get httpStatus(): ListenerStatus | null {
+    const { httpPort: port } = this.#settings;
+    return port === 0 ? null : { name: 'http', port, connections: connectionsOf(this.#httpListeners) };
   }
 
   get survey(): RedisSurvey {
@@ -150,7 +161,9 @@ export class RedisPorts implements Listener {
   stop(done: () => void): void {
     this.#acceptor?.close();
     this.#httpAcceptor?.close();
-    const stops = this.#listeners.map((listener) => new Promise<void>((stopped) => listener.stop(stopped)));
+    const stops = [...this.#listeners, ...this.#httpListeners].map(
+      (listener) => new Promise<void>((stopped) => listener.stop(stopped)),
+    );
     const { isDraining, connected } = this.#context.service.redis.clients;
     // Only the client that has sent SHUTDOWN is left, and it waits for the end of the process.
     void Promise.all(isDraining && connected.size > 0 ? [] : stops).then(done);
@@ -188,16 +201,16 @@ export class RedisPorts implements Listener {
     return { ...address, ...this.#settings.tcp, ...shared, tls, identity: { certificate: null, redisRules } };
   }
 
-  async #add(listener: Listener): Promise<void> {
+  async #add(listener: Listener, list = this.#listeners): Promise<void> {
     await listener.start();
-    this.#listeners.push(listener);
+    list.push(listener);
   }
 
   #openHttp(address: ClientPortOptions): Promise<void> {
     const options = this.#optionsAt(address, this.#httpAcceptor);
     const whyNotReady = (): string =>
       options.identity.redisRules.whyUnavailable || this.#context.whyNotReady();
-    return this.#add(httpListener(options, { ...this.#context, whyNotReady }));
+    return this.#add(httpListener(options, { ...this.#context, whyNotReady }), this.#httpListeners);
   }
 
   /** The first bytes of a connection show whether it is from a client of Redis or of RPC, or from another server. */
@@ -240,6 +253,7 @@ export class RedisPorts implements Listener {
       identity: { certificate: null },
       ...(address.path === undefined && { screen }),
     });
-    await Promise.all([this.#add(listener), this.#add(rpcListener({ ...options, source }, rpc))]);
+    await this.#add(listener);
+    await this.#add(rpcListener({ ...options, source }, rpc));
   }
 }

@@ -75,6 +75,31 @@ test(
   },
 );
 
+test('protected mode and the password also guard the commands and the HTTP port', { skip }, async (t) => {
+  using network = new Network();
+  const [own, other] = [new Machine(t, network, '10.0.0.10'), new Machine(t, network, '10.0.0.11')];
+  const attempts = [
+    'kvraft put greeting hello --servers 10.0.0.10:6379',
+    'KVRAFT_PASSWORD=pw kvraft put greeting hello --servers 10.0.0.10:6379',
+    'curl -s 10.0.0.10:8100/v1/keys/greeting',
+    'curl -s -u default:pw 10.0.0.10:8100/v1/keys/greeting',
+  ];
+  const isRefused = /protected mode.*--requirepass/;
+  for (const [flags, expected] of [
+    ['', [isRefused, isRefused, isRefused, isRefused]],
+    [' --protected-mode no', [/^OK/, /^OK/, /^hello$/, /^hello$/]],
+    [' --requirepass pw', [/authentication required/, /^OK/, /authentication required/, /^hello$/]],
+  ] as const) {
+    const server = own.start(`KVRAFT_HTTP_PORT=8100 kvraft redis-server${flags}`);
+    assert.ok(await server.ready(), server.log);
+    for (const [at, attempt] of attempts.entries())
+      assert.match(await other.run(`${attempt} 2>&1 || true`), expected[at]!, `${attempt} with${flags}`);
+    if (flags === '') assert.match(await own.run('curl -s localhost:8100/v1/me'), /"manages":true/);
+    if (flags === '') assert.match(await other.run('curl -s 10.0.0.10:8100/v1/me'), /"manages":false/);
+    await server.stop();
+  }
+});
+
 test('the server grows into three by the manual of release 5', { skip }, async (t) => {
   const { configure, start, register: add, joinCluster: joinLine, wait } = growth;
   using network = new Network();

@@ -21,7 +21,7 @@ let runs = 0;
 
 /** `disturb` can return the time, by `Date.now`, from which pauses count. By default, they count from its call. */
 export async function underLoad(
-  deployment: Deployment,
+  deployment: Pick<Deployment, 'docker' | 'endpoint'>,
   disturb: () => Promise<number | void>,
 ): Promise<Outcome> {
   const script = join(import.meta.dirname, 'load-main.js');

@@ -85,13 +85,15 @@ export function writeLines(docker: Docker, file: string, lines: readonly string[
 }
 
 export const shippedComposeFile: ShapeFactory = async (docker) => {
-  writeLines(docker, '.env', [`REDIS_PASSWORD=${PASSWORD}`]);
+  writeLines(docker, '.env', [`REDIS_PASSWORD=${PASSWORD}`, 'METRICS_PASSWORD=battery-staple']);
   const compose = await Compose.read(docker, 'examples/compose.yaml');
-  const servers = compose.services.map((name) => {
-    const { image, ...service } = compose.definition(name);
-    assert.equal(image, IMAGE);
-    return { name, ...service };
-  });
+  const servers = compose.services
+    .filter((name) => name.startsWith('redis'))
+    .map((name) => {
+      const { image, ...service } = compose.definition(name);
+      assert.equal(image, IMAGE);
+      return { name, ...service };
+    });
   return { server: 'redis-server', servers, cli: [], endpoint: { host: 'redis-any', password: PASSWORD } };
 };
 
