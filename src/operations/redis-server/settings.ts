@@ -1,8 +1,10 @@
 /** The result of translating the directives. */
 import { DEFAULT_DATABASES } from '../../api/collections/commands.ts';
 import type { ListpackForm } from '../../api/redis/rdb/packed.ts';
+import type { ChosenSettings } from '../../api/settings.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { SaveAtStop, SaveRule } from '../../server/protocols/redis/snapshots.ts';
+import { declaredLimits } from './declared-limits.ts';
 import type { Directive } from './syntax.ts';
 import type { Environment } from '../../server/config/fields.ts';
 import { protectedModeOfEnvironment } from '../../server/config/protected-mode.ts';
@@ -64,6 +66,7 @@ export interface Settings {
   slowLog: Record<string, number>;
   /** Undefined leaves the replicated setting as it is. */
   trackedKeysMax?: number;
+  limits: ChosenSettings;
   logLevel: string;
   logFile: string;
   pidFile: string;
@@ -117,6 +120,7 @@ export const defaultSettings = (environment: Environment): Settings => ({
   maxmemory: {},
   events: '',
   slowLog: {},
+  limits: declaredLimits(environment),
   logLevel: 'info',
   logFile: '',
   pidFile: '',

@@ -320,7 +320,7 @@ export class Variables {
 }
 
 /** The name of the variable for a field, in upper snake case. */
-const variableName = (location: string, field: string): string =>
+export const variableName = (location: string, field: string): string =>
   ['kvraft', location, field]
     .filter((part) => part !== '')
     .join('_')

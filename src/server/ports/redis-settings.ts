@@ -1,6 +1,7 @@
 /** What a `redis.conf` asks of a running server. `operations/redis-server/` translates the file. */
 import type { QuotaLimits } from '../../api/access-change.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
+import type { ChosenSettings, SettingName } from '../../api/settings.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import type { TlsFiles } from '../../common/tls/tls-files.ts';
 import type { Tls } from '../../common/tls/tls.ts';
@@ -50,6 +51,8 @@ export interface RedisSettings {
   readonly events: string;
   readonly slowLog: Partial<SlowLogSettings>;
   readonly trackedKeysMax?: number;
+  /** Further replicated settings. The others stay as they are. */
+  readonly limits: ChosenSettings;
   /** The directives that only tune Redis, and those that describe the process, for CONFIG GET. */
   readonly tuning: ReadonlyMap<string, string>;
   readonly process: Fields;
@@ -86,7 +89,10 @@ export async function applyReplicatedSettings(
   if (change !== null) await changeAccess(service, change, deadlineMs);
   const { redisIdleMsMax, redisTrackedKeysMax } = machine.settings;
   const { trackedKeysMax = redisTrackedKeysMax } = given;
+  const isChanged = ([name, value]: [string, number]): boolean =>
+    machine.chosenSettings[name as SettingName] !== value;
   const settings = {
+    ...Object.fromEntries(Object.entries(given.limits).filter(isChanged)),
     ...(redisIdleMsMax !== 1_000 * idleSecondsMax && { redisIdleMsMax: 1_000 * idleSecondsMax }),
     ...(redisTrackedKeysMax !== trackedKeysMax && { redisTrackedKeysMax: trackedKeysMax }),
     ...subscriberChanges(machine.settings, outputLimits.subscribers),

@@ -283,3 +283,22 @@ test('an invalid KVRAFT_HTTP_PORT stops the start, except for the variable of a 
   process.env['KVRAFT_HTTP_PORT'] = 'tcp://10.96.0.7:8100';
   await service.start('kvraft');
 });
+
+test('a limit in a variable applies to the cluster at each start, and an invalid one stops the start', async (t) => {
+  const loop = 'EVAL for\ti=1,2e6\tdo\tend\treturn\t1 0';
+  const service = await RedisService.create(t);
+  t.after(() => delete process.env['KVRAFT_REDIS_WORK_MS_BASE']);
+  for (const [value, expected] of [
+    ['10ms', /redisWorkMsBase is 10$/],
+    ['5s', /^1$/],
+  ] as const) {
+    process.env['KVRAFT_REDIS_WORK_MS_BASE'] = value;
+    const server = await service.start('kvraft');
+    assert.match(String(await service.ask(loop)), expected);
+    await server.stop();
+  }
+  for (const value of ['1ms', 'soon']) {
+    process.env['KVRAFT_REDIS_WORK_MS_BASE'] = value;
+    assert.match(await service.refusal(), /KVRAFT_REDIS_WORK_MS_BASE is/);
+  }
+});

@@ -26,6 +26,7 @@ function digestsOf(translation: Translation, users: ConfiguredUsers): Digests {
     'notify-keyspace-events': translation.events,
     'tracking-table-max-keys': translation.trackedKeysMax,
     'client-output-buffer-limit pubsub': translation.outputLimits.subscribers,
+    ...translation.limits,
   };
   return Object.fromEntries(
     Object.entries(values).map(([name, value]) => [name, sha256Of(JSON.stringify([value]))]),
