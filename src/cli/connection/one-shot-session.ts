@@ -19,6 +19,7 @@ import { findLogin } from './login.ts';
 interface ConnectionOptions extends ServerOptions {
   readonly timeout: number;
   readonly clientName?: string;
+  readonly stale?: true;
 }
 
 /** After this time without a response, tell the user what the command is waiting for. */
@@ -75,7 +76,9 @@ export async function connectBy(
   const given = {
     ...location,
     ...(isAnonymous ? null : await findLogin(location.servers, options)),
-    ...(only !== undefined && { servers: only, learnServers: false }),
+    ...(only !== undefined && { servers: only }),
+    // A stale read is meant for the data of the named servers.
+    learnServers: only === undefined && options.stale !== true,
     ...(options.clientName !== undefined && { name: options.clientName }),
     timeout,
     ...(signal === undefined ? {} : { signal }),

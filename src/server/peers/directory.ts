@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import type { RpcServerAddress } from '../../api/rpc/rpc-handshake.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { Address, ClusterKeys } from '../../replication/net/tcp-sockets.ts';
@@ -6,6 +7,7 @@ import type { Peers } from '../../replication/net/tcp-transport.ts';
 import type { AddressBook } from '../../replication/replica/members/address-book.ts';
 import { monitorAddress, serverAddress } from '../config/addresses.ts';
 import type { ClusterConfig } from '../config/config.ts';
+import { rpcAddress } from '../config/listeners.ts';
 import { monitorNode } from '../config/monitors.ts';
 import { endpointsOf, hasOnlyRedisPort, serverAt, type NamedServer } from '../config/configured-address.ts';
 import type { KnownAddress } from '../status/member-status.ts';
@@ -61,6 +63,15 @@ export class Directory {
     return this.#servers
       .map((server) => (hasOnlyRedisPort(server) && servers.find(({ id }) => id === server.id)) || server)
       .filter((server) => !hasOnlyRedisPort(server));
+  }
+
+  /** Where a client of this server's own ports reaches the servers. A Redis port with TLS would need other files than that client has. */
+  get rpcAddresses(): RpcServerAddress[] {
+    const direct = this.withClientPorts;
+    const { replicationTls, tls } = this.#options.keys;
+    const isPlain = (replicationTls ?? tls ?? null) === null;
+    const others = isPlain ? this.#servers.filter(({ id }) => direct.every((each) => each.id !== id)) : [];
+    return [...direct, ...others].map(rpcAddress);
   }
 
   /** All candidate addresses of the other servers and the monitors, for the transport. */

@@ -18,7 +18,6 @@ import type { AddressBook } from '../../replication/replica/members/address-book
 import { isRaft, openReplica, type OpenReplica } from '../../replication/replica/open/open-replica.ts';
 import { generationOf } from '../../replication/raft/types.ts';
 import type { DirectoryLock } from '../../storage/wal/directory-lock.ts';
-import { rpcAddress } from '../config/listeners.ts';
 import { monitorNode } from '../config/monitors.ts';
 import type { ServerConfig } from '../config/config.ts';
 import { membersOf, type ServerDescription } from '../status/description.ts';
@@ -221,7 +220,7 @@ export class Server implements OpenServer {
       clock,
       admission,
       serverId,
-      servers: () => directory.withClientPorts.map(rpcAddress),
+      servers: () => directory.rpcAddresses,
       settings: service.settings.requests,
       admin: (name, request, caller) => this.admin.requestByName(name, request, caller),
       describe: (principal): ServerDescription => ({

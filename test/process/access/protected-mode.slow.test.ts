@@ -412,7 +412,7 @@ for (const [title, port, flags, served, byDefault] of [
     'redis-server in the image is closed until it has a password or the setting',
     6_379,
     '',
-    ['Redis FLUSHALL'],
+    ['Redis FLUSHALL', 'RPC'],
     PROTECTED,
   ],
   ['a Sentinel in the image is open until it has a password or the setting', 26_379, ' --sentinel', [], null],

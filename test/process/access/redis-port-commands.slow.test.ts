@@ -62,7 +62,7 @@ test('every command works through a Redis port, and a backup outlasts that serve
   const [primary, , last] = (await startReplicas(t, 3, '--appendonly', 'yes')) as [Member, Member, Member];
   const run = async (line: string, member = last) =>
     outputOf(await remotely(addressOf(member), line.split(' ')).ended(PATIENCE_MS));
-  const directory = newDirectory();
+  const [directory, localDirectory] = [newDirectory(), newDirectory()];
   for (const [line, expected] of [
     ['status', /3 voters[^]*no problems found/],
     ['redis get started', /yes/],
@@ -85,12 +85,15 @@ test('every command works through a Redis port, and a backup outlasts that serve
     assert.match(await run(line), expected, line);
 
   using backup = remotely(addressOf(last), ['backup', '--continuous', directory]);
-  const isRestorable = (version: number) => async (): Promise<boolean> => {
-    const { periods } = JSON.parse(await run(`backup list ${directory} --json`, primary)) as {
+  using local = commandIn({ cwd: last.service.directory }, 'backup', '--continuous', localDirectory);
+  const has = async (location: string, version: number): Promise<boolean> => {
+    const { periods } = JSON.parse(await run(`backup list ${location} --json`, primary)) as {
       periods: { lastVersion: number }[];
     };
     return periods.some(({ lastVersion }) => lastVersion >= version);
   };
+  const isRestorable = (version: number) => async (): Promise<boolean> =>
+    (await has(directory, version)) && has(localDirectory, version);
   await using db = await connect({ servers: addressOf(last), user: 'default', password: PASSWORD });
   await until('the backup has started', isRestorable(0), PATIENCE_MS);
   await last.process.stop('SIGKILL');
@@ -99,7 +102,7 @@ test('every command works through a Redis port, and a backup outlasts that serve
     isRestorable((await db.put('later', '1')).version),
     PATIENCE_MS,
   );
-  assert.equal(backup.process.exitCode, null, backup.stderr);
+  for (const { process, stderr } of [backup, local]) assert.equal(process.exitCode, null, stderr);
   assert.match((await remotely(addressOf(primary), ['status']).ended()).stdout, /server-down/);
 });
 

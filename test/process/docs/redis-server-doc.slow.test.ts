@@ -87,8 +87,8 @@ test('protected mode and the password also guard the commands and the HTTP port'
   const isRefused = /protected mode.*--requirepass/;
   for (const [flags, expected] of [
     ['', [isRefused, isRefused, isRefused, isRefused]],
-    [' --protected-mode no', [/^OK/, /^OK/, /^hello$/, /^hello$/]],
-    [' --requirepass pw', [/authentication required/, /^OK/, /authentication required/, /^hello$/]],
+    [' --protected-mode no', [/^OK/m, /^OK/m, /^hello$/, /^hello$/]],
+    [' --requirepass pw', [/authentication required/, /^OK/m, /authentication required/, /^hello$/]],
   ] as const) {
     const server = own.start(`KVRAFT_HTTP_PORT=8100 kvraft redis-server${flags}`);
     assert.ok(await server.ready(), server.log);
