@@ -26,27 +26,32 @@ x-server: &server
     interval: 5s
     start_period: 1m
 
+# Each server announces its name, so that the others recognize a new container with an empty volume as its replacement.
 services:
   redis:
     <<: *server
-    command: [redis-server, /etc/redis.conf, --requirepass, *password]
+    command:
+      - redis-server
+      - /etc/redis.conf
+      - --replica-announce-ip redis
     volumes: ['redis:/data']
     ports: ['127.0.0.1:8100:8100']
   redis-2:
     <<: *server
-    command: &replica
+    command:
       - redis-server
       - /etc/redis.conf
-      - --requirepass
-      - *password
-      - --masterauth
-      - *password
+      - --replica-announce-ip redis-2
       - --replicaof redis 6379
     volumes: ['redis-2:/data']
     ports: ['127.0.0.1:8101:8100']
   redis-3:
     <<: *server
-    command: *replica
+    command:
+      - redis-server
+      - /etc/redis.conf
+      - --replica-announce-ip redis-3
+      - --replicaof redis 6379
     volumes: ['redis-3:/data']
     ports: ['127.0.0.1:8102:8100']
 
@@ -78,6 +83,8 @@ volumes:
 configs:
   redis:
     content: |
+      requirepass "${REDIS_PASSWORD}"
+      masterauth "${REDIS_PASSWORD}"
       replica-read-only no
       user prometheus on >${METRICS_PASSWORD:?set it in the file .env} +info
   alerts:

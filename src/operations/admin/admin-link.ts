@@ -7,6 +7,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import { outgoingTls } from '../../common/tls/tls-mode.ts';
 import { addressText, type ServerAddress } from '../../client/address.ts';
+import type { AddressRotation } from '../../client/address-rotation.ts';
 import { providerOf, type Credentials } from '../../client/credentials.ts';
 import { Link } from '../../client/link.ts';
 import type { LinkReply } from '../../client/pending-requests.ts';
@@ -36,6 +37,8 @@ interface Limits {
   /** Without a timeout, a request waits for as long as the server answers pings. */
   readonly timeoutMs?: number | undefined;
   readonly impatience?: Impatience | undefined;
+  /** Chooses among the addresses of the host, together with earlier links. */
+  readonly rotation?: AddressRotation;
 }
 
 /** One connection to a client port. */
@@ -52,7 +55,7 @@ export class AdminLink {
     address: ServerAddress,
     tls: Tls | null,
     credentials: Credentials | null,
-    { timeoutMs, impatience }: Limits = {},
+    { timeoutMs, impatience, rotation }: Limits = {},
   ) {
     let opened: (result: RpcWelcome | KvraftError) => void;
     this.#welcome = new Promise((resolve) => (opened = resolve));
@@ -61,9 +64,10 @@ export class AdminLink {
     this.#ticker = setInterval(() => this.#link.tick(), TICK_MS);
     this.#link = new Link({
       server: { address, id: null, isGiven: true, failures: 0, retryAtMs: 0, lastError: null },
-      dial: tcpDial(outgoingTls(tls), undefined, (socket) =>
-        impatience?.(socket, (reason) => this.#link.close(reason)),
-      ),
+      dial: tcpDial(outgoingTls(tls), rotation?.lookup, (socket) => {
+        socket.on('connectionAttempt', (tried) => rotation?.tried(address.host, tried));
+        impatience?.(socket, (reason) => this.#link.close(reason));
+      }),
       clock: nodeClock,
       clusterId: '',
       credentials: credentials && providerOf(credentials),

@@ -1,7 +1,10 @@
 import type { AccessPage } from '../../api/wire/access-page.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
+import { hostOptions } from '../../common/host-options.ts';
+import { limits } from '../../common/limits.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import type { ServerAddress } from '../../client/address.ts';
+import { AddressRotation } from '../../client/address-rotation.ts';
 import type { Credentials } from '../../client/credentials.ts';
 import { tryLogin } from '../../common/input/credentials.ts';
 import type { Impatience } from '../../replication/net/tcp-sockets.ts';
@@ -18,6 +21,9 @@ const ELSEWHERE = [
   'STORE_DAMAGED',
   'NOT_LEADER',
 ];
+const isOfOneServer = (error: unknown): error is KvraftError =>
+  error instanceof KvraftError && ELSEWHERE.includes(error.code);
+
 const DESCRIBE_MS_MAX = 2_000;
 const LIST_MS_MAX = 10_000;
 
@@ -48,8 +54,8 @@ export class ClientPorts {
 
   /** Requests a server's status and member list. Rejects with the cause of the failure. */
   describe(address: ServerAddress, impatience?: Impatience): Promise<Described> {
-    return tryLogin(this.#setup.credentials, async (login) => {
-      using link = new AdminLink(address, this.tls, login, { impatience });
+    return this.#atHost(address, async (login, rotation) => {
+      using link = new AdminLink(address, this.tls, login, { impatience, rotation });
       const described = await link.describe(DESCRIBE_MS_MAX);
       if (described.status.leaderId !== null) this.#setup.onMembers?.(described.clientAddresses);
       return described;
@@ -61,12 +67,12 @@ export class ClientPorts {
     let failure: unknown;
     for (const address of this.addresses) {
       try {
-        return await tryLogin(this.#setup.credentials, async (login) => {
-          using link = new AdminLink(address, this.tls, login);
+        return await this.#atHost(address, async (login, rotation) => {
+          using link = new AdminLink(address, this.tls, login, { rotation });
           return await link.accessPages(LIST_MS_MAX);
         });
       } catch (error) {
-        if (!(error instanceof KvraftError && ELSEWHERE.includes(error.code))) throw error;
+        if (!isOfOneServer(error)) throw error;
         failure = error;
       }
     }
@@ -112,14 +118,34 @@ export class ClientPorts {
     return response;
   }
 
+  /** One name can lead to all servers, so this tries its other addresses too. Those of `localhost` are one server. */
+  async #atHost<T>(
+    { host }: ServerAddress,
+    attempt: (login: Credentials | null, rotation: AddressRotation) => Promise<T>,
+  ): Promise<T> {
+    const rotation = new AddressRotation(hostOptions.lookup);
+    for (let left = host === 'localhost' ? 0 : limits.serversMax; ; left--) {
+      try {
+        return await tryLogin(this.#setup.credentials, (login) => attempt(login, rotation));
+      } catch (error) {
+        if (left === 0 || !isOfOneServer(error) || error.outcome === 'unknown' || !rotation.hasOthers(host))
+          throw error;
+      }
+    }
+  }
+
   #openAt<Name extends RpcRequestName>(
     address: ServerAddress,
     name: Name,
     request: Fields<Name>,
     impatience?: Impatience,
   ): Promise<Opened<Name>> {
-    return tryLogin(this.#setup.credentials, async (login): Promise<Opened<Name>> => {
-      const link = new AdminLink(address, this.tls, login, { timeoutMs: this.#setup.timeoutMs, impatience });
+    return this.#atHost(address, async (login, rotation): Promise<Opened<Name>> => {
+      const link = new AdminLink(address, this.tls, login, {
+        timeoutMs: this.#setup.timeoutMs,
+        impatience,
+        rotation,
+      });
       try {
         return [await link.request(name, request), link];
       } catch (error) {

@@ -1,7 +1,7 @@
 /** Runs `kvraft redis-server` on a private network. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { copyFileSync } from 'node:fs';
+import { copyFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
@@ -97,6 +97,31 @@ test('protected mode and the password also guard the commands and the HTTP port'
     if (flags === '') assert.match(await own.run('curl -s localhost:8100/v1/me'), /"manages":true/);
     if (flags === '') assert.match(await other.run('curl -s 10.0.0.10:8100/v1/me'), /"manages":false/);
     await server.stop();
+  }
+});
+
+test('a command tries all addresses of a name, if the first server refuses', { skip }, async (t) => {
+  using network = new Network();
+  const [waiting, serving, other] = [10, 11, 12].map((last) => new Machine(t, network, `10.0.0.${last}`)) as [
+    Machine,
+    Machine,
+    Machine,
+  ];
+  const flags = 'kvraft redis-server --requirepass pw';
+  for (const server of [waiting.start(`KVRAFT_REPLICAS=1 ${flags}`), serving.start(flags)])
+    assert.ok(await server.ready(), server.log);
+  await serving.run('cli -a pw set k v');
+  for (const order of [
+    [10, 11],
+    [11, 10],
+  ]) {
+    writeFileSync(join(other.directory, 'hosts'), order.map((last) => `10.0.0.${last} any\n`).join(''));
+    // ip netns exec has a mount namespace of its own.
+    const run = (command: string) =>
+      other.run(`mount --bind hosts /etc/hosts; KVRAFT_PASSWORD=pw kvraft ${command} --servers any:6379`);
+    assert.match(await run('status'), /leader/);
+    assert.match(await run('du'), /^total +1 /m);
+    assert.match(await run('redis get k'), /v/);
   }
 });
 

@@ -90,9 +90,14 @@ export const shippedComposeFile: ShapeFactory = async (docker) => {
   const servers = compose.services
     .filter((name) => name.startsWith('redis'))
     .map((name) => {
-      const { image, ...service } = compose.definition(name);
+      const { image, command, ...service } = compose.definition(name);
       assert.equal(image, IMAGE);
-      return { name, ...service };
+      // Most Compose files announce no names, which is the harder case.
+      return {
+        name,
+        ...service,
+        command: command.filter((word) => !word.startsWith('--replica-announce-ip')),
+      };
     });
   return { server: 'redis-server', servers, cli: [], endpoint: { host: 'redis-any', password: PASSWORD } };
 };
