@@ -5,6 +5,7 @@
 import type { RpcServerAddress } from '../../api/rpc/rpc-handshake.ts';
 import { isLocalAddress } from '../../base/loopback.ts';
 import { KvraftError, ProtectedModeError } from '../../common/errors.ts';
+import { sha256Of } from '../../common/password-hash.ts';
 import type { AccessView } from '../../state/access/access.ts';
 import { NO_PERMISSIONS, type Permissions } from '../../state/access/permissions.ts';
 import { hasOnlyRedisPort } from '../config/configured-address.ts';
@@ -60,6 +61,11 @@ export class PortRules implements RedisRules {
 
   admitsLogin(user: string, password: string | null): boolean {
     return ownRulesAdmit(this.#settings.replication.ownRules, this.#access, user, password);
+  }
+
+  declares(user: string, password: string): boolean {
+    const own = this.#settings.acl.declared.get(user);
+    return own?.isOn === true && own.passwords.includes(sha256Of(password));
   }
 
   protectedModeRefusal({ address }: Peer): KvraftError | null {

@@ -10,7 +10,7 @@ import type { ConfiguredAcl } from '../protocols/redis/acl/configured.ts';
 import { maxmemoryChange } from '../protocols/redis/commands/maxmemory.ts';
 import { subscriberChanges, type OutputLimits } from '../protocols/redis/commands/output-limits.ts';
 import type { Fields } from '../protocols/redis/cluster-view.ts';
-import type { Replication } from '../protocols/redis/replication.ts';
+import type { OwnRules, Replication } from '../protocols/redis/replication.ts';
 import { changeAccess } from '../service/access/own-changes.ts';
 import type { SlowLogSettings } from '../service/kv-service.ts';
 import type { Service } from '../service/service.ts';
@@ -38,7 +38,7 @@ export interface RedisSettings {
   readonly tcp: { keepAliveMs?: number; backlog?: number };
   /** A mode of 0 leaves the permissions to the umask. */
   readonly socket: { readonly path: string; readonly mode: number } | null;
-  readonly acl: ConfiguredAcl;
+  readonly acl: ConfiguredAcl & { readonly declared: OwnRules['users'] };
   /** Refuses clients on other machines while the user `default` needs no password. */
   readonly isProtected: boolean;
   /** 0 for no limit. */

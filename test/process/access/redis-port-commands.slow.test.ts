@@ -14,6 +14,7 @@ import {
   launchMember,
   PASSWORD,
   replicaFlags,
+  restart,
   startReplicas,
   untilMembers,
   untilReply,
@@ -192,6 +193,24 @@ test("a replica's own users apply too", async (t) => {
     ).join();
   assert.equal(await statuses('/v1/keys/redis/0/kept'), '200,403,401');
   assert.equal(await statuses('/metrics'), '200,200,401');
+});
+
+test('a backup with a new password waits until the primary has it, but not with a wrong one', async (t) => {
+  const [primary, replica] = (await startReplicas(t, 2)) as [Member, Member];
+  const withNewPassword = (flags: string[]): string[] =>
+    flags.map((flag) => (flag === PASSWORD ? 'newer' : flag));
+  await restart(replica, withNewPassword);
+  const start = (password: string) =>
+    remotely(addressOf(replica), ['backup', '--continuous', newDirectory()], { KVRAFT_PASSWORD: password });
+  using backup = start('newer');
+  await until(
+    'the backup waits',
+    async () => /waiting.*the cluster has another/.test(backup.stderr),
+    PATIENCE_MS,
+  );
+  assert.match((await start('wrong').ended()).stderr, /^kvraft: wrong user or password/m);
+  await restart(primary, withNewPassword);
+  await until('the backup runs', async () => /snapshot/.test(backup.stdout + backup.stderr), PATIENCE_MS);
 });
 
 test('a server that refuses data commands takes no write from another protocol', async (t) => {

@@ -175,6 +175,7 @@ export class Gate implements PrincipalHost {
       principal.enter(login);
       if (login !== null) return done(null);
       this.#recordFailure(principal, credentials);
+      if (mayApplyLater(principal, credentials)) return done(unappliedPassword());
       const whyClosed = this.#setup.whyClosed?.(principal.protocol) ?? '';
       done(principal.isShutOut || this.areUsersUnknown ? principal.refusal : wrong(credentials, whyClosed));
     };
@@ -326,6 +327,19 @@ function legacyRefusal(login: Login): KvraftError {
       : `this cluster does not admit the user ${user} on this connection: use TLS, and a user with a password or token of its own`,
   );
 }
+
+/** A backup that restarts together with the servers can arrive before the primary has given the cluster their new password. */
+const mayApplyLater = ({ peer, protocol }: Principal, credentials: Credentials): boolean =>
+  protocol === 'rpc' &&
+  'user' in credentials &&
+  peer.redisRules?.declares(credentials.user, credentials.password) === true;
+
+const unappliedPassword = (): KvraftError =>
+  new KvraftError(
+    'UNREACHABLE',
+    "this password is in the server's configuration, but the cluster has another, until the server without replicaof starts with this one",
+    { retryable: true },
+  );
 
 /** The error must not reveal whether the user exists. */
 function wrong(credentials: Credentials, whyClosed: string): KvraftError {

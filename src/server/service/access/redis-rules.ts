@@ -13,6 +13,8 @@ export interface RedisRules {
   readonly servers: readonly RpcServerAddress[];
   /** False if this server's own configuration does not have the password. */
   admitsLogin(user: string, password: string): boolean;
+  /** Whether this server's configuration has the password, whatever the cluster has. */
+  declares(user: string, password: string): boolean;
   /** The error with which protected mode refuses a client, or null. */
   protectedModeRefusal(peer: Peer): KvraftError | null;
   /** The part of a user's permissions that applies here. */
