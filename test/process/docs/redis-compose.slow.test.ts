@@ -33,6 +33,10 @@ const [start, bringData, changePassword, replaceServer, undoFlush, restore, ...u
 const SERVERS = ['redis', 'redis-2', 'redis-3'];
 /** The slowest alert needs a lag of two minutes for one minute. */
 const ALERT_MS_MAX = 300_000;
+/** Three evaluations of the rules. */
+const QUIET_MS = 45_000;
+/** These can be pending because the machine that runs the test is slow. */
+const OF_THE_MACHINE = 'KvraftSlowDisk|KvraftServerBusy|KvraftRedis(Scripts)?Slow';
 
 /** Has the entry point and the user of Prometheus's own image. A mount supplies the program. */
 const PROMETHEUS = `FROM ${baseImage}
@@ -275,10 +279,18 @@ test(
         );
       };
       await eventually('both have every metric that the alerts use', hasSamples);
-      await eventually('the alerts of the start have ended', async () => (await alerts()).length === 0);
+      /** Even a pending alert must end, because it would fire after this test. */
       const quiet = async (): Promise<void> => {
-        for (const endMs = Date.now() + 45_000; Date.now() < endMs; await sleep(5_000))
-          assert.deepEqual(await alerts(), []);
+        let quietSinceMs = Date.now();
+        let pending: string[] = [];
+        await eventually('no alert is pending', async () => {
+          assert.deepEqual(await alerts('{alertstate="firing"}'), []);
+          pending = await alerts(`{alertname!~"${OF_THE_MACHINE}"}`);
+          if (pending.length > 0) quietSinceMs = Date.now();
+          return Date.now() - quietSinceMs > QUIET_MS;
+        }).catch((cause: unknown) => {
+          throw new Error(`pending: ${pending.join()}`, { cause });
+        });
       };
       assertNoLoss(await underLoad(site, quiet), 'no fault');
 
