@@ -8,6 +8,8 @@ import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { get as getPlain, type IncomingMessage } from 'node:http';
+import { get as getSecure } from 'node:https';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -18,6 +20,7 @@ import { root } from './root.ts';
 
 const TIMEOUT_MS = 120_000;
 const RETRY_MS = 500;
+const STARTUP_RETRY_MS = 3_000;
 
 interface Metadata {
   readonly name: string;
@@ -53,12 +56,17 @@ interface Variable {
 }
 interface Probe {
   readonly exec: { readonly command: readonly string[] };
+  /** Replaces `exec`. */
+  readonly httpGet?: { readonly port: string; readonly path: string; readonly scheme: string };
 }
 interface Container {
   readonly image: string;
+  readonly command?: readonly string[];
   readonly args: readonly string[];
+  readonly ports?: readonly { readonly name: string; readonly containerPort: number }[];
   readonly env?: readonly Variable[];
   readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[];
+  readonly startupProbe?: Probe;
   readonly readinessProbe?: Probe;
   readonly livenessProbe?: Probe;
 }
@@ -66,6 +74,7 @@ interface PodObject {
   readonly metadata: Metadata;
   readonly spec: {
     readonly subdomain?: string;
+    readonly restartPolicy: string;
     readonly serviceAccountName?: string;
     readonly containers: readonly [Container];
     readonly volumes: readonly {
@@ -155,8 +164,7 @@ export class Kubelet {
     pod: RunningPod,
     ...command: readonly string[]
   ): Promise<{ code: number | null; output: string }> {
-    assert.equal(command[0], 'kvraft');
-    const child = this.#spawn(pod, command.slice(1));
+    const child = this.#spawn(pod, command);
     let output = '';
     for (const stream of [child.stdout, child.stderr])
       stream?.on('data', (chunk) => (output += String(chunk)));
@@ -166,12 +174,17 @@ export class Kubelet {
 
   /** A shell command that runs its arguments in a pod. Mount paths must be rewritten with `mounted`. */
   shellOf(pod: RunningPod): string {
-    const bin = join(this.#directory, `${pod.metadata.uid}-bin`);
-    mkdirSync(bin, { recursive: true });
-    const script = `#!/bin/sh\nexec '${process.execPath}' '${this.#executableOf(pod)}' "$@"\n`;
-    writeFileSync(join(bin, 'kvraft'), script, { mode: 0o755 });
-    const variables = Object.entries({ ...environmentOf(pod), PATH: `${bin}:/usr/bin:/bin` });
+    const variables = Object.entries({ ...environmentOf(pod), PATH: this.#searchPathOf(pod) });
     return `env -i ${variables.map(([name, value]) => `'${name}=${value}'`).join(' ')}`;
+  }
+
+  /** A PATH that has the image's programs. */
+  #searchPathOf(pod: RunningPod): string {
+    const bin = join(this.#directory, `${pod.metadata.uid}-bin`);
+    const script = `#!/bin/sh\nexec '${process.execPath}' '${this.#executableOf(pod)}' "$@"\n`;
+    if (mkdirSync(bin, { recursive: true }) !== undefined)
+      writeFileSync(join(bin, 'kvraft'), script, { mode: 0o755 });
+    return `${bin}:${dirname(process.execPath)}:/usr/bin:/bin`;
   }
 
   /** Takes a pod down until it is deleted, and reports it as not ready. */
@@ -236,11 +249,19 @@ export class Kubelet {
   async #keepRunning(pod: RunningPod): Promise<void> {
     const shouldRun = (): boolean => !pod.isDeleted && pod.fault === null;
     while (shouldRun()) {
-      const args = pod.container.args.map((text) => expand(text, pod.env));
-      pod.process = this.#spawn(pod, args);
+      // The entry point is tini, which only passes on signals.
+      const { command = ['tini', '--', 'kvraft'], args } = pod.container;
+      const words = [...command.slice(command.indexOf('--') + 1), ...args].map((text) =>
+        expand(text, pod.env),
+      );
+      pod.process = this.#spawn(pod, words);
       pod.process.stdout?.resume();
       pod.process.stderr?.on('data', (chunk) => (pod.log += String(chunk)));
-      await once(pod.process, 'close');
+      const [code] = (await once(pod.process, 'close')) as [number | null];
+      if (code === 0 && pod.spec.restartPolicy === 'OnFailure') {
+        await this.#api.ask('PATCH', `${pathOf(pod.metadata)}/status`, { status: { phase: 'Succeeded' } });
+        return;
+      }
       // A backup exits if it starts before its user exists. A server has no reason to exit.
       if (shouldRun() && pod.container.readinessProbe !== undefined)
         throw new Error(`${pod.metadata.name} has exited`);
@@ -250,15 +271,18 @@ export class Kubelet {
 
   /** Runs the probes until they have succeeded once. To save CPU time, it first waits for a leader in the log. */
   async #probe(pod: RunningPod): Promise<void> {
-    const { readinessProbe } = pod.container;
+    const { startupProbe, readinessProbe } = pod.container;
     if (readinessProbe === undefined) return;
-    const isReady = async (): Promise<boolean> => {
+    const succeeds = async ({ exec, httpGet }: Probe): Promise<boolean> => {
       if (!/"leader":\d/.test(pod.log)) return false;
-      const { code, output } = await this.exec(pod, ...readinessProbe.exec.command);
+      if (httpGet !== undefined) return respondsTo(pod, httpGet);
+      const { code, output } = await this.exec(pod, ...exec.command);
       pod.event = code === 0 ? '' : output;
       return code === 0;
     };
-    while (!pod.isDeleted && !(await isReady())) await sleep(RETRY_MS);
+    if (startupProbe !== undefined)
+      while (!pod.isDeleted && !(await succeeds(startupProbe))) await sleep(STARTUP_RETRY_MS);
+    while (!pod.isDeleted && !(await succeeds(readinessProbe))) await sleep(RETRY_MS);
     if (!pod.isDeleted) await this.#report(pod, true);
   }
 
@@ -286,10 +310,11 @@ export class Kubelet {
     return executableOf(this.#images[image] ?? assert.fail(`unknown image ${image}`));
   }
 
-  #spawn(pod: RunningPod, args: readonly string[]): ChildProcess {
-    return spawn(process.execPath, [this.#executableOf(pod), ...args.map((text) => mounted(pod, text))], {
+  #spawn(pod: RunningPod, command: readonly string[]): ChildProcess {
+    const [program = '', ...args] = command.map((text) => mounted(pod, text));
+    return spawn(program, args, {
       cwd: '/',
-      env: environmentOf(pod),
+      env: { ...environmentOf(pod), PATH: this.#searchPathOf(pod) },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
   }
@@ -304,7 +329,9 @@ export class Kubelet {
     this.#publish('localhost', '127.0.0.1');
     Object.assign(env, imageVariables(this.#images[container.image]), {
       ...{ KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: String(this.#apiPort) },
-      ...{ HOSTNAME: metadata.name, HOME: this.#directory, KVRAFT_BIND: ip },
+      ...{ HOSTNAME: metadata.name, HOME: this.#directory, POD_ADDRESS: ip },
+      // For `kvraft redis-server`, this variable would move the ports that it needs on localhost.
+      ...(container.command === undefined && { KVRAFT_BIND: ip }),
       NODE_OPTIONS: `--import=${pathToFileURL(join(import.meta.dirname, 'pod-network.js')).href}`,
       ...{ POD_HOSTS: this.#hostsFile, POD_DOMAIN: `${metadata.namespace}.svc` },
     });
@@ -387,6 +414,18 @@ export class Kubelet {
 async function stop(pod: RunningPod, signal: NodeJS.Signals): Promise<void> {
   pod.isDeleted = true;
   if (pod.process?.kill(signal) === true) await once(pod.process, 'exit');
+}
+
+/** Like a kubelet, this does not verify the certificate. */
+async function respondsTo(
+  { ip, container }: RunningPod,
+  probe: NonNullable<Probe['httpGet']>,
+): Promise<boolean> {
+  const port = container.ports?.find(({ name }) => name === probe.port)?.containerPort;
+  const options = { host: ip, port, path: probe.path, agent: false, rejectUnauthorized: false };
+  const request = (probe.scheme === 'HTTPS' ? getSecure : getPlain)(options);
+  const [response] = (await once(request, 'response').catch(() => [])) as [IncomingMessage?];
+  return response?.resume().statusCode === 200;
 }
 
 const pathOf = ({ namespace, name }: Metadata): string => `/api/v1/namespaces/${namespace}/pods/${name}`;

@@ -10,7 +10,7 @@ import type { Kubernetes } from './kubernetes.ts';
 
 /** The controllers that the chart's objects need. */
 export const chartControllers = {
-  controllers: 'statefulset,deployment,replicaset,disruption,pvc-protection,root-ca-cert-publisher',
+  controllers: 'statefulset,deployment,job,replicaset,disruption,pvc-protection,root-ca-cert-publisher',
   'leader-elect': 'false',
 };
 
