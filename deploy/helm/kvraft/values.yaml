@@ -1,4 +1,4 @@
-# See docs/kubernetes.md. values.schema.json checks these values.
+# See docs/kubernetes.md and docs/redis-kubernetes.md. values.schema.json checks these values.
 
 # The name of the objects. The default is the name of the release, followed by nameOverride if that is set, or else
 # by the chart's name or alias if it is a dependency. Another name is another cluster, with other volumes.
@@ -23,6 +23,34 @@ image:
 # The number of servers: 1, 3, 5, 7 or 9. Changing it adds or removes members.
 replicas: 3
 
+# Runs `kvraft redis-server`, which takes the directives and users of Redis. See docs/redis-kubernetes.md.
+redis:
+  # Cannot change after the installation. The values auth and clusterSecretName then do not apply.
+  enabled: false
+  # Directives of redis.conf, such as maxmemory: 1gb. A list repeats its directive.
+  config: {}
+  # With false, any client that can reach the Service is an administrator.
+  requirePassword: true
+  # A Secret with the password of each user, under the user's name. By default, the chart generates <name>-credentials.
+  # Argo CD and helm template need your own. <key>-previous holds a second password during a change.
+  secretName: ''
+  # Another key for the password of the user default, such as redis-password.
+  passwordKey: ''
+  # The ACL rules of further users, such as worker: '~bull:* &* +@all -@admin'.
+  users: {}
+  # A Job loads this data into a new release, whose pods are unready until then. It has the resources of the backup.
+  initialData:
+    # A running Redis without writers: redis://[user@]host[:port], rediss:// or redis+sentinel://.
+    url: ''
+    # The Secret with its password, and the key, which defaults to default.
+    secretName: ''
+    passwordKey: ''
+    # Or a volume claim, and the path in it of an RDB file, a data directory of Redis or a backup of kvraft.
+    claimName: ''
+    path: ''
+    # Options of `kvraft import redis` or `kvraft restore`, such as --skip-unsupported.
+    extraArgs: []
+
 # The Secret with the key cluster-secret, with which the servers authenticate one another.
 # The default is the name of the objects.
 clusterSecretName: ''
@@ -32,6 +60,10 @@ storage:
   size: 10Gi
   # Prefer local SSDs. The default is the cluster's default storage class.
   className: ''
+  # With replicas: 1, a claim to use instead. Several servers use any existing claims named data-<name>-<number>.
+  existingClaim: ''
+  # Uses an emptyDir of that size. A new pod then copies the data from the others, and losing all pods loses the data.
+  ephemeral: false
 
 # A server needs at least 256Mi of memory. The request is lowered to the limit if it exceeds it.
 resources:
@@ -39,6 +71,7 @@ resources:
   limits: { memory: 2Gi }
 
 # 0 disables the port of a protocol. The client, HTTP and peer ports are required.
+# With redis.enabled, only http, redis (by default 6379) and sentinel apply.
 ports:
   client: 8000
   http: 8100
@@ -183,13 +216,22 @@ backup:
   storage:
     size: 50Gi
     className: ''
+    # A claim to use instead of a new one.
+    existingClaim: ''
   resources:
     requests: { cpu: 100m, memory: 256Mi }
     limits: { memory: 512Mi }
 
-# Requires the Prometheus Operator. auth.secretName needs a password for the user prometheus.
+# Requires the Prometheus Operator. Your own Secret of passwords needs one for the user prometheus.
 # Without users, Prometheus has no login, so set config.publicMetrics too.
 serviceMonitor:
   enabled: false
   interval: 30s
   labels: {}
+
+# The alerts of deploy/alerts.yaml, for this release only. Requires serviceMonitor.
+prometheusRule:
+  enabled: false
+  labels: {}
+  # The names of alerts to leave out, such as KvraftBackupOld.
+  disabled: []

@@ -50,7 +50,16 @@ annotations:
 {{- range $name, $port := omit .Values.ports "peer" }}
 {{- if $port }}{{ $_ := set $ports $name $port }}{{ end }}
 {{- end }}
+{{- if include "kvraft.isRedis" . }}
+{{- $ports = set (omit $ports "client") "redis" (include "kvraft.redis.port" . | int) }}
+{{- end }}
 {{- toJson $ports }}
+{{- end }}
+
+{{/* Those of the client ports on which a pod listens. In the Redis mode, the Service routes Sentinel clients to the Redis port. */}}
+{{- define "kvraft.podPorts" -}}
+{{- $ports := include "kvraft.clientPorts" . | fromJson }}
+{{- include "kvraft.isRedis" . | empty | ternary $ports (omit $ports "sentinel") | toJson }}
 {{- end }}
 
 {{/* Not empty if the chart's own clients use TLS. Both protocols work in the modes allow and prefer. */}}
@@ -82,7 +91,8 @@ otherwise, and then keeps them, whatever auth.generate is. It leaves other clust
 the password of their admin. The generated Secret can outlive its cluster, so it counts only for volumes without servers.
 */}}
 {{- define "kvraft.hasUsers" -}}
-{{- if .Values.auth.enabled }}true
+{{- if include "kvraft.isRedis" . }}{{ if include "kvraft.redis.passwordKey" . }}true{{ end }}
+{{- else if .Values.auth.enabled }}true
 {{- else if include "kvraft.canLookUp" . }}
 {{- $servers := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "kvraft.fullname" .) }}
 {{- $isClosed := and (dig "protectedMode" true (.Values.config | default dict)) .Values.auth.required (not .Values.tls.clientCertAuth) }}
@@ -95,14 +105,21 @@ the password of their admin. The generated Secret can outlive its cluster, so it
 {{- end }}
 {{- end }}
 
+{{/* The name of the user's own Secret with the passwords, or nothing. */}}
+{{- define "kvraft.ownPasswordsName" -}}
+{{- if include "kvraft.isRedis" . }}{{ .Values.redis.secretName | default "" }}
+{{- else if .Values.auth.enabled }}{{ .Values.auth.secretName }}
+{{- end }}
+{{- end }}
+
 {{/* Not empty if the chart generates the passwords of its users. */}}
 {{- define "kvraft.generatesPasswords" -}}
-{{- if not (and .Values.auth.enabled .Values.auth.secretName) }}{{ include "kvraft.hasUsers" . }}{{ end }}
+{{- if not (include "kvraft.ownPasswordsName" .) }}{{ include "kvraft.hasUsers" . }}{{ end }}
 {{- end }}
 
 {{/* The name of the Secret with the passwords. */}}
 {{- define "kvraft.passwordsName" -}}
-{{- and .Values.auth.enabled .Values.auth.secretName | default (print (include "kvraft.fullname" .) "-credentials") }}
+{{- include "kvraft.ownPasswordsName" . | default (print (include "kvraft.fullname" .) "-credentials") }}
 {{- end }}
 
 {{/* The entries of the Secret that the chart has generated earlier, as JSON. */}}
@@ -112,10 +129,14 @@ the password of their admin. The generated Secret can outlive its cluster, so it
 {{- $isOwn | ternary ($secret.data | default dict) dict | toJson }}
 {{- end }}
 
-{{/* The names of the declared users that have a password, separated by spaces. */}}
+{{/* The keys that the Secret needs, which are the names of the users with a password, separated by spaces. */}}
 {{- define "kvraft.passwordUsers" -}}
+{{- if include "kvraft.isRedis" . }}
+{{- prepend (include "kvraft.redis.users" . | fromJson | keys | sortAlpha) (include "kvraft.redis.passwordKey" .) | join " " }}
+{{- else }}
 {{- range (index (include (print .Template.BasePath "/users.yaml") . | fromYaml).data "users.json" | fromJson).users }}
 {{- if .passwordFile }}{{ .name }} {{ end }}
+{{- end }}
 {{- end }}
 {{- end }}
 

@@ -1,14 +1,12 @@
 {{- if .Values.backup.enabled }}
 {{- $fullname := include "kvraft.fullname" . }}
 {{- $name := print $fullname "-backup" }}
-{{- /* The pod must not match a selector of the servers' labels. */}}
-{{- $labels := dict "app" $name "app.kubernetes.io/name" (print (.Values.nameOverride | default "kvraft") "-backup") }}
+{{- $labels := include "kvraft.clientLabels" (list . "backup") | fromYaml }}
 {{- $usesTls := include "kvraft.clientsUseTls" . }}
-{{- $tls := .Values.tls }}
 {{- $s3 := .Values.backup.s3 | default dict }}
 {{- $isContinuous := include "kvraft.backupIsContinuous" . }}
-{{- $user := include "kvraft.backupUser" . }}
-{{- if not $s3.url }}
+{{- $claim := .Values.backup.storage.existingClaim }}
+{{- if not (or $s3.url $claim) }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -78,24 +76,7 @@ spec:
             {{- with .Values.backup.recipients }}
             - { name: KVRAFT_BACKUP_RECIPIENTS, value: {{ join "," . | quote }} }
             {{- end }}
-            - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
-            - { name: KVRAFT_SERVERS, value: '{{ $fullname }}.$(POD_NAMESPACE).svc:{{ int .Values.ports.client }}' }
-            {{- if $usesTls }}
-            - { name: KVRAFT_CA, value: /etc/kvraft/ca.crt }
-            {{- if $tls.clientCertAuth }}
-            - { name: KVRAFT_CERT, value: /etc/kvraft/tls.crt }
-            - { name: KVRAFT_KEY, value: /etc/kvraft/tls.key }
-            {{- end }}
-            {{- end }}
-            {{- if include "kvraft.hasUsers" . }}
-            - { name: KVRAFT_USER, value: {{ quote $user }} }
-            - name: KVRAFT_PASSWORD
-              valueFrom: { secretKeyRef: { name: {{ include "kvraft.passwordsName" . | quote }}, key: {{ quote $user }} } }
-            {{- else }}
-            # Without users, the cluster secret is the credential that protected mode accepts.
-            - name: KVRAFT_CLUSTER_SECRET
-              valueFrom: { secretKeyRef: { name: {{ .Values.clusterSecretName | default $fullname | quote }}, key: cluster-secret } }
-            {{- end }}
+            {{- include "kvraft.clientEnv" . | nindent 12 }}
             {{- with .Values.backup.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -121,21 +102,10 @@ spec:
         {{- end }}
         {{- if not $s3.url }}
         - name: backups
-          persistentVolumeClaim: { claimName: {{ $fullname }}-backups }
+          persistentVolumeClaim: { claimName: {{ with $claim }}{{ quote . }}{{ else }}{{ $fullname }}-backups{{ end }} }
         {{- end }}
         {{- if $usesTls }}
-        - name: tls
-          projected:
-            defaultMode: 288 # 0440
-            sources:
-              - secret:
-                  name: {{ $tls.secretName | quote }}
-                  items: [{ key: ca.crt, path: ca.crt }]
-              {{- if $tls.clientCertAuth }}
-              - secret:
-                  name: {{ $tls.clientSecretName | default $tls.secretName | quote }}
-                  items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }]
-              {{- end }}
+        {{- include "kvraft.clientTlsVolume" . | nindent 8 }}
         {{- end }}
           {{- end }}
 {{- end }}

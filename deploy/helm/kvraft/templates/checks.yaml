@@ -1,6 +1,7 @@
 {{- /* The checks that involve several values, which values.schema.json cannot explain. */ -}}
 {{- $fullname := include "kvraft.fullname" . }}
 {{- $hasUsers := include "kvraft.hasUsers" . }}
+{{- $isRedis := include "kvraft.isRedis" . }}
 {{- if not (regexMatch "^[a-z]([a-z0-9-]{0,43}[a-z0-9])?$" $fullname) }}
 {{- fail (printf "the name %s must start with a letter, and have at most 45 lowercase letters, digits and hyphens: change the release name, or set fullnameOverride" $fullname) }}
 {{- end }}
@@ -15,19 +16,42 @@
 {{- end }}
 {{- end }}
 
-{{- with include "kvraft.configFaults" . | trim }}
+{{- range list "kvraft.redis.upgradeFaults" "kvraft.redis.faults" "kvraft.configFaults" }}
+{{- with include . $ | trim }}
 {{- fail . }}
 {{- end }}
+{{- end }}
 
+{{- $variables := list "POD_NAME" "POD_NAMESPACE" "KVRAFT_PATH" "KVRAFT_CONFIG" "KVRAFT_LOG_LEVEL" "KVRAFT_HTTP_HOSTS" }}
+{{- if $isRedis }}
+{{- range include "kvraft.redis.env" . | fromYamlArray }}{{ $variables = append $variables .name }}{{ end }}
+{{- end }}
 {{- range .Values.extraEnv }}
-{{- if has .name (list "POD_NAME" "POD_NAMESPACE" "KVRAFT_PATH" "KVRAFT_CONFIG" "KVRAFT_LOG_LEVEL" "KVRAFT_HTTP_HOSTS") }}
+{{- if has .name $variables }}
 {{- fail (printf "extraEnv cannot set %s, which the chart sets" .name) }}
 {{- end }}
 {{- end }}
 {{- range .Values.extraVolumes }}
-{{- if has .name (list "config" "passwords" "data") }}
+{{- if or (has .name (list "config" "passwords" "data")) (and $isRedis (eq .name "tmp")) }}
 {{- fail (printf "extraVolumes cannot have the name %s, which the chart uses" .name) }}
 {{- end }}
+{{- end }}
+
+{{- with .Values.storage }}
+{{- if gt (list .ephemeral .existingClaim .className | compact | len) 1 }}
+{{- fail "storage takes only one of className, existingClaim and ephemeral" }}
+{{- end }}
+{{- if and .existingClaim (gt (int $.Values.replicas) 1) }}
+{{- fail (printf "storage.existingClaim requires replicas=1: for several servers, create claims named data-%s-0, data-%s-1 and so on" $fullname $fullname) }}
+{{- end }}
+{{- end }}
+{{- with .Values.backup }}
+{{- if and .storage.existingClaim (or .storage.className (.s3).url) }}
+{{- fail "backup.storage.existingClaim cannot be combined with backup.storage.className or backup.s3.url" }}
+{{- end }}
+{{- end }}
+{{- if and (.Values.prometheusRule).enabled (not .Values.serviceMonitor.enabled) }}
+{{- fail "prometheusRule.enabled requires serviceMonitor.enabled, whose job the rules select" }}
 {{- end }}
 
 {{- with .Values.service }}
@@ -45,7 +69,7 @@
 {{- end }}
 
 {{- $used := dict }}
-{{- range $name, $port := .Values.ports }}
+{{- range $name, $port := $isRedis | empty | ternary .Values.ports (include "kvraft.clientPorts" . | fromJson) }}
 {{- $key := int $port | toString }}
 {{- if and $port (hasKey $used $key) }}
 {{- fail (printf "ports.%s and ports.%s are both %s" (get $used $key) $name $key) }}
@@ -58,7 +82,7 @@
 {{- fail (printf "podDisruptionBudget.maxUnavailable must be at most %d, or evictions could take the quorum of %d servers" $tolerated (int .Values.replicas)) }}
 {{- end }}
 
-{{- if and .Values.ports.sentinel (not .Values.ports.redis) }}
+{{- if and .Values.ports.sentinel (not .Values.ports.redis) (not $isRedis) }}
 {{- fail "ports.sentinel requires ports.redis" }}
 {{- end }}
 
@@ -107,7 +131,7 @@
 {{- end }}
 
 {{- $config := .Values.config | default dict }}
-{{- if dig "protectedMode" true $config }}
+{{- if and (dig "protectedMode" true $config) (not $isRedis) }}
 {{- if and $hasUsers (not .Values.auth.required) }}
 {{- fail "auth.required=false needs config.protectedMode=false, or the servers refuse applications, Prometheus and the backup even with their passwords: set that too, or remove auth.required" }}
 {{- end }}

@@ -11,17 +11,22 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - ports:
-        {{- range $name, $_ := include "kvraft.clientPorts" . | fromJson }}
+        {{- range $name, $_ := include "kvraft.podPorts" . | fromJson }}
         - port: {{ $name }}
         {{- end }}
       {{- with .Values.networkPolicy.clients }}
       from:
         - podSelector: {{ include "kvraft.selector" $ }}
         - podSelector: { matchLabels: { app: {{ $fullname }}-backup } }
+        {{- if include "kvraft.redis.hasInitialData" $ }}
+        - podSelector: { matchLabels: { app: {{ $fullname }}-load } }
+        {{- end }}
         {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- if not (include "kvraft.isRedis" .) }}
     - ports:
         - port: log
       from:
         - podSelector: {{ include "kvraft.selector" . }}
+    {{- end }}
 {{- end }}

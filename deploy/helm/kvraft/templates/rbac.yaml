@@ -4,6 +4,7 @@ kind: ServiceAccount
 metadata:
   name: {{ $fullname | quote }}
   {{- include "kvraft.metadata" (dict "root" . "annotations" (.Values.serviceAccount).annotations) | nindent 2 }}
+{{- if not (include "kvraft.isRedis" .) }}
 ---
 # The servers read the number of replicas to add and remove members. Before they bootstrap a cluster, they
 # check that no former pod has left a volume.
@@ -33,3 +34,4 @@ metadata:
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $fullname | quote }} }
 subjects:
   - { kind: ServiceAccount, name: {{ $fullname | quote }} }
+{{- end }}

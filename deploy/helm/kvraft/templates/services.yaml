@@ -10,10 +10,12 @@ spec:
   publishNotReadyAddresses: true
   selector: { app: {{ $fullname | quote }} }
   ports:
-    {{- range $name, $port := include "kvraft.clientPorts" . | fromJson }}
+    {{- range $name, $port := include "kvraft.podPorts" . | fromJson }}
     - { name: {{ $name }}, port: {{ int $port }} }
     {{- end }}
+    {{- if not (include "kvraft.isRedis" .) }}
     - { name: log, port: {{ int .Values.ports.peer }} }
+    {{- end }}
 ---
 # The service for clients. It routes to any ready server.
 apiVersion: v1
@@ -31,5 +33,5 @@ spec:
   selector: { app: {{ $fullname | quote }} }
   ports:
     {{- range $name, $port := include "kvraft.clientPorts" . | fromJson }}
-    - { name: {{ $name }}, port: {{ int $port }}, targetPort: {{ $name }}{{ with get ($.Values.service.nodePorts | default dict) $name }}, nodePort: {{ int . }}{{ end }} }
+    - { name: {{ $name }}, port: {{ int $port }}, targetPort: {{ hasKey (include "kvraft.podPorts" $ | fromJson) $name | ternary $name "redis" }}{{ with get ($.Values.service.nodePorts | default dict) $name }}, nodePort: {{ int . }}{{ end }} }
     {{- end }}

@@ -1,5 +1,8 @@
 {{- $name := include "kvraft.fullname" . }}
+{{- $isRedis := include "kvraft.isRedis" . }}
+{{- $mode := $isRedis | empty | ternary dict (dict "kvraft/mode" "redis") }}
 {{- $annotations := dict "kvraft/chart" .Chart.Name }}
+{{- if include "kvraft.redis.hasInitialData" . }}{{ $_ := set $annotations "kvraft/initial-data" (include "kvraft.redis.loadState" .) }}{{ end }}
 {{- if include "kvraft.generatesPasswords" . }}{{ $_ := set $annotations "kvraft/generated-passwords" "true" }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -14,11 +17,16 @@ spec:
   minReadySeconds: 10
   # With an explicit partition, a pod that is deleted during an update returns with the new version.
   updateStrategy: { type: RollingUpdate, rollingUpdate: { partition: 0 } }
+  {{- if $isRedis }}
+  # The modes store their data differently. A selector cannot change, and the volume claims get its labels.
+  selector: { matchLabels: {{ merge (dict "app" $name) $mode | toJson }} }
+  {{- else }}
   selector: {{ include "kvraft.selector" . }}
+  {{- end }}
   template:
     metadata:
       labels:
-        {{- merge (include "kvraft.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+        {{- merge (include "kvraft.labels" . | fromYaml) $mode (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations:
         {{- with merge (dict) (.Values.podAnnotations | default dict) (.Values.commonAnnotations | default dict) }}
         {{- toYaml . | nindent 8 }}
@@ -26,11 +34,19 @@ spec:
         # The configuration. Unlike a ConfigMap, an annotation changes only when its pod is replaced, so the
         # probes of running pods keep working during a rolling update.
         kvraft/template: |
-          {{- include "kvraft.template" . | nindent 10 }}
+          {{- include ($isRedis | empty | ternary "kvraft.template" "kvraft.redis.conf") . | nindent 10 }}
+        {{- if $isRedis }}
+        kvraft/users: |
+          {{- range $user, $rules := include "kvraft.redis.users" . | fromJson }}
+          {{ $user }} {{ $rules }}
+          {{- end }}
+        {{- end }}
     spec:
       serviceAccountName: {{ $name | quote }}
+      {{- if not $isRedis }}
       # A pod usually stops within seconds. It keeps running while the quorum depends on it, and after a scale-down
       # until it has left the cluster.
+      {{- end }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 1800 | int }}
       {{- include "kvraft.podSettings" . | nindent 6 }}
       {{- with include "kvraft.placement" . | trim }}
@@ -43,6 +59,15 @@ spec:
       containers:
         - name: kvraft
           {{- include "kvraft.containerSettings" . | nindent 10 }}
+          {{- if $isRedis }}
+          command: [tini, --, sh, /etc/kvraft/redis.sh, serve]
+          # Pod 0 is the primary, because its replicaof is its own address.
+          args:
+            - --replica-announce-ip $(POD_NAME).{{ $name }}-servers.$(POD_NAMESPACE).svc
+            - --replicaof {{ $name }}-0.{{ $name }}-servers.$(POD_NAMESPACE).svc {{ include "kvraft.redis.port" . }}
+          # The server keeps serving until its Service has stopped routing to it.
+          lifecycle: { preStop: { exec: { command: [sleep, '5'] } } }
+          {{- else }}
           args:
             - pod
             - $(POD_NAME).{{ $name }}-servers.$(POD_NAMESPACE).svc
@@ -51,12 +76,17 @@ spec:
             {{- if include "kvraft.hasUsers" . }}
             - --users=/etc/kvraft/users.json
             {{- end }}
+          {{- end }}
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            {{- if $isRedis }}
+            {{- include "kvraft.redis.env" . | nindent 12 }}
+            {{- else }}
             - { name: KVRAFT_PATH, value: /var/lib/kvraft }
             # The server writes this file. The probes and commands that run in the pod read it.
             - { name: KVRAFT_CONFIG, value: /var/lib/kvraft/config.json }
+            {{- end }}
             - { name: KVRAFT_LOG_LEVEL, value: {{ .Values.logLevel | default "info" }} }
             - name: KVRAFT_HTTP_HOSTS
               value: {{ include "kvraft.httpHosts" . | quote }}
@@ -68,19 +98,36 @@ spec:
             {{- toYaml . | nindent 12 }}
           {{- end }}
           ports:
-            {{- range $protocol, $port := include "kvraft.clientPorts" . | fromJson }}
+            {{- range $protocol, $port := include "kvraft.podPorts" . | fromJson }}
             - { name: {{ $protocol }}, containerPort: {{ int $port }} }
             {{- end }}
+          {{- if not $isRedis }}
             - { name: log, containerPort: {{ int .Values.ports.peer }} }
           # `kvraft probe` reads the configuration, so these probes also work with TLS. With --local, an
           # outage of the cluster's DNS does not fail them.
+          {{- else if include "kvraft.redis.hasInitialData" . }}
+          # Applications must not see an empty store, however long the load takes.
+          startupProbe:
+            exec: { command: [sh, /etc/kvraft/redis.sh, has_initial_data] }
+            periodSeconds: 10
+            timeoutSeconds: 30
+            failureThreshold: 1000000
+          {{- end }}
           readinessProbe:
+            {{- if $isRedis }}
+            {{- include "kvraft.redis.probe" (dict "root" . "path" "/readyz") | nindent 12 }}
+            {{- else }}
             exec: { command: [kvraft, probe, --local] }
+            {{- end }}
             periodSeconds: 10
             timeoutSeconds: 5
           # A server exits on fatal errors. This probe is lenient: it should catch a hung server, not a busy one.
           livenessProbe:
+            {{- if $isRedis }}
+            {{- include "kvraft.redis.probe" (dict "root" . "path" "/livez") | nindent 12 }}
+            {{- else }}
             exec: { command: [kvraft, probe, --local, --live] }
+            {{- end }}
             initialDelaySeconds: 60
             periodSeconds: 30
             timeoutSeconds: 10
@@ -96,6 +143,9 @@ spec:
             - { name: passwords, mountPath: /etc/kvraft-passwords, readOnly: true }
             {{- end }}
             - { name: data, mountPath: /var/lib/kvraft }
+            {{- if $isRedis }}
+            - { name: tmp, mountPath: /tmp }
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -109,8 +159,13 @@ spec:
             sources:
               - downwardAPI:
                   items:
-                    - path: template.json
+                    - path: {{ $isRedis | empty | ternary "template.json" "redis.conf" }}
                       fieldRef: { fieldPath: "metadata.annotations['kvraft/template']" }
+              {{- if $isRedis }}
+                    - path: users
+                      fieldRef: { fieldPath: "metadata.annotations['kvraft/users']" }
+              - configMap: { name: {{ $name }}-scripts }
+              {{- else }}
               - secret:
                   name: {{ .Values.clusterSecretName | default $name | quote }}
                   items: [{ key: cluster-secret, path: cluster-secret }]
@@ -118,6 +173,7 @@ spec:
               - configMap:
                   name: kube-root-ca.crt
                   items: [{ key: ca.crt, path: kubernetes/ca.crt }]
+              {{- end }}
               {{- if .Values.tls.enabled }}
               - secret:
                   name: {{ .Values.tls.secretName | quote }}
@@ -127,16 +183,28 @@ spec:
                     {{- end }}
               {{- end }}
               {{- if include "kvraft.hasUsers" . }}
+              {{- if not $isRedis }}
               - configMap: { name: {{ $name }}-users }
+              {{- end }}
         - name: passwords
           projected:
             defaultMode: 288 # 0440
             sources:
               - secret: { name: {{ include "kvraft.passwordsName" . | quote }} }
               {{- end }}
+        {{- if $isRedis }}
+        # For the temporary files of commands that run in this pod.
+        - { name: tmp, emptyDir: {} }
+        {{- end }}
+        {{- if .Values.storage.ephemeral }}
+        - { name: data, emptyDir: { sizeLimit: {{ toJson .Values.storage.size }} } }
+        {{- else if .Values.storage.existingClaim }}
+        - { name: data, persistentVolumeClaim: { claimName: {{ quote .Values.storage.existingClaim }} } }
+        {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+  {{- if not (or .Values.storage.ephemeral .Values.storage.existingClaim) }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
@@ -144,3 +212,4 @@ spec:
         name: data
       spec:
         {{- include "kvraft.claim" .Values.storage | nindent 8 }}
+  {{- end }}

@@ -1,4 +1,4 @@
-{{- if include "kvraft.hasUsers" . }}
+{{- if and (include "kvraft.hasUsers" .) (not (include "kvraft.isRedis" .)) }}
 {{- $fullname := include "kvraft.fullname" . }}
 {{- $declared := dict "admin" (dict "roles" (list "admin")) }}
 {{- if .Values.serviceMonitor.enabled }}
