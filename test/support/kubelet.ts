@@ -20,7 +20,7 @@ import { root } from './root.ts';
 
 const TIMEOUT_MS = 120_000;
 const RETRY_MS = 500;
-const STARTUP_RETRY_MS = 3_000;
+const SCRIPT_RETRY_MS = 5_000;
 
 interface Metadata {
   readonly name: string;
@@ -280,9 +280,11 @@ export class Kubelet {
       pod.event = code === 0 ? '' : output;
       return code === 0;
     };
-    if (startupProbe !== undefined)
-      while (!pod.isDeleted && !(await succeeds(startupProbe))) await sleep(STARTUP_RETRY_MS);
-    while (!pod.isDeleted && !(await succeeds(readinessProbe))) await sleep(RETRY_MS);
+    // A kubelet has the opposite order, but the startup probe costs more.
+    for (const probe of [readinessProbe, ...(startupProbe === undefined ? [] : [startupProbe])]) {
+      const delayMs = startupProbe === undefined || probe.httpGet !== undefined ? RETRY_MS : SCRIPT_RETRY_MS;
+      while (!pod.isDeleted && !(await succeeds(probe))) await sleep(delayMs);
+    }
     if (!pod.isDeleted) await this.#report(pod, true);
   }
 
@@ -398,7 +400,9 @@ export class Kubelet {
     const path = `/api/v1/namespaces/${namespace}/${kind}/${name}`;
     const { data } = await this.#find<{ metadata: Metadata; data: Record<string, string> }>(path);
     if (kind === 'configmaps') return data;
-    return Object.fromEntries(Object.entries(data).map(([key, text]) => [key, atob(text)]));
+    return Object.fromEntries(
+      Object.entries(data).map(([key, text]) => [key, Buffer.from(text, 'base64').toString()]),
+    );
   }
 
   /** Waits until an object exists and is not being deleted. */
