@@ -20,7 +20,7 @@ image:
   # Names of Secrets. imagePullSecrets and global.imagePullSecrets are added to them.
   pullSecrets: []
 
-# The number of servers: 1, 3, 5, 7 or 9. Changing it adds or removes members.
+# The number of servers: 1, 3, 5, 7 or 9. Changing it adds or removes members. With redis.enabled, it must not decrease.
 replicas: 3
 
 # Runs `kvraft redis-server`, which takes the directives and users of Redis. See docs/redis-kubernetes.md.

@@ -86,7 +86,7 @@ load() {
   mark=
   until state=$(usage) && { [ "$state" = restoring ] || { mark=$(import_mark) && state=$(usage); }; }; do
     echo 'waiting for the servers' >&2
-    sleep 2
+    sleep 5
   done
   if [ "$state" = used ] && [ -z "$mark" ]; then
     echo 'the cluster already has its data' >&2

@@ -221,8 +221,8 @@ the API server still refuses another mode, because the selector of a StatefulSet
 {{- if ne $isRedis (hasKey $servers.spec.selector.matchLabels "kvraft/mode") }}
 redis.enabled cannot change for the existing StatefulSet {{ $name }}: {{ $advice }}
 {{- else if $isRedis }}
-{{- if and (eq (int .Values.replicas) 1) (gt (int $servers.spec.replicas) 1) }}
-replicas cannot go back to 1 with redis.enabled, because that server would have no quorum: {{ $advice }}
+{{- if lt (int .Values.replicas) (int $servers.spec.replicas) }}
+replicas cannot decrease with redis.enabled, because the pods that stop can be a majority of the voters: {{ $advice }}
 {{- end }}
 {{- if and (include "kvraft.redis.hasInitialData" .) (not (dig "metadata" "annotations" "kvraft/initial-data" "" $servers)) }}
 redis.initialData applies only to a new release: run kvraft restore or kvraft import redis instead
