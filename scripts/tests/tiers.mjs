@@ -41,6 +41,7 @@ const SLOW_WHEN_DEPLOYED = [
 const NEEDS_MACHINE = [
   'dist/test/process/docs/aging.slow.test.js',
   'dist/test/process/docs/kubernetes-doc.slow.test.js',
+  'dist/test/process/docs/redis-kubernetes-doc.slow.test.js',
   'dist/test/process/packaging/kubernetes.slow.test.js',
   'dist/test/third-party/redis/replication-operations.slow.test.js',
 ];

@@ -1,4 +1,4 @@
-/** Runs the commands of docs/kubernetes.md as they are written. */
+/** Runs the commands of the manual's pages on Kubernetes as they are written. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -11,9 +11,9 @@ import { root } from './root.ts';
 
 const TIMEOUT_MS = 600_000;
 
-/** The code blocks of one language directly under a heading of the page. */
-export function blocksUnder(heading: string, language = 'sh'): string[] {
-  const sections = readFileSync(join(root, 'docs', 'kubernetes.md'), 'utf8').split(/^#+ /m);
+/** The code blocks of one language directly under a heading of a page. */
+export function blocksUnder(heading: string, language = 'sh', page = 'kubernetes.md'): string[] {
+  const sections = readFileSync(join(root, 'docs', page), 'utf8').split(/^#+ /m);
   const section = sections.find((each) => each.startsWith(`${heading}\n`)) ?? assert.fail(`no ${heading}`);
   return [...section.matchAll(new RegExp(`^\`\`\`${language}\\n([^]*?)^\`\`\`$`, 'gm'))].map(
     ([, block = '']) => block,

@@ -1,0 +1,320 @@
+/** Runs docs/redis-kubernetes.md on a real control plane, whose pods run as processes (see `kubelet.ts`). */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { connect, createServer, type AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream';
+import { after, before, describe, test } from 'node:test';
+import { Redis, type RedisOptions } from 'ioredis';
+import { programVersion } from '#dist/common/program-version.js';
+import { Authority } from '../../support/common/tls/authority.ts';
+import { startKvraft } from '../../support/etcd.ts';
+import { chart, valueArguments } from '../../support/helm.ts';
+import { Kubelet, type RunningPod } from '../../support/kubelet.ts';
+import { blocksUnder, createShell } from '../../support/kubernetes-page.ts';
+import { Kubernetes } from '../../support/kubernetes.ts';
+import { chartControllers, Namespace } from '../../support/namespace.ts';
+import { freePorts } from '../../support/ports.ts';
+import { whyWithout } from '../../support/programs.ts';
+import { QueueApplication, withoutBullMq } from '../../support/queue-application.ts';
+import { RealRedis } from '../../support/real-redis.ts';
+import { root } from '../../support/root.ts';
+
+const skip = whyWithout('kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm', 'redis-server');
+const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+const images = { [`kvraft:${programVersion}`]: root, [`registry.example/kvraft:${programVersion}`]: root };
+const disposables: AsyncDisposable[] = [];
+let kubernetes: Kubernetes;
+let kubelet: Kubelet;
+
+const blocks = (heading: string, language = 'sh'): string[] =>
+  blocksUnder(heading, language, 'redis-kubernetes.md');
+
+/** A namespace with a shell. The election timeout is long, so that a busy machine causes no election. */
+async function createSite(name: string, secrets: Record<string, Record<string, string>> = {}) {
+  const [port = 0, http = 0] = await freePorts(2);
+  const values = { ports: { redis: port, http }, config: { electionTimeoutMs: 2_000 } };
+  const namespace = await Namespace.create({ kubernetes, kubelet }, name, secrets);
+  const directory = join(folder, name);
+  mkdirSync(directory);
+  const run = createShell({ kubernetes, kubelet, namespace: name, directory, values });
+  /** A rollout never ends if a pod fails, so this reports the logs of the pods instead. */
+  const shell: typeof run = async (script, variables) => {
+    let hasEnded = false;
+    const output = run(script, variables);
+    void Promise.allSettled([output]).then(() => (hasEnded = true));
+    await kubelet.until(`this has ended: ${script}`, () => hasEnded);
+    return output;
+  };
+
+  // Stands in for the Service, which routes each connection to a ready pod.
+  let connections = 0;
+  const service = createServer((socket) => {
+    const pods = namespace.servers.filter(({ isReady }) => isReady);
+    const pod = pods[connections++ % pods.length];
+    if (pod === undefined) socket.destroy();
+    else pipeline(socket, connect(port, pod.ip), socket, () => undefined);
+  });
+  await once(service.listen(0, '127.0.0.1').unref(), 'listening');
+  const address = { host: '127.0.0.1', port: (service.address() as AddressInfo).port };
+
+  return {
+    ...{ namespace, directory, shell, address, port, http },
+    install: (more: object): Promise<string> =>
+      shell(`helm install kvraft deploy/helm/kvraft '${valueArguments(more).join("' '")}'`),
+    upgrade: (more: object): Promise<string> =>
+      namespace.helm('upgrade', 'kvraft', chart, '--reuse-values', ...valueArguments(more)),
+    /** Waits until `count` pods are ready, none of them `replaced`, and the status has no problem. */
+    healthy: (count: number, replaced: readonly RunningPod[] = []): Promise<unknown> =>
+      kubelet.until(`${count} pods in ${name} are healthy`, async () => {
+        const pods = namespace.servers;
+        if (pods.length !== count || pods.some((pod) => !pod.isReady || replaced.includes(pod))) return false;
+        return (await kubelet.exec(pods[0]!, 'kvraft', 'status')).output.includes('no problems found');
+      }),
+    /** Kills these servers at once, and deletes their volumes. */
+    async lose(pods: readonly RunningPod[]): Promise<void> {
+      await Promise.all(pods.map((pod) => kubelet.break(pod, 'crashed')));
+      const names = pods.map(({ metadata }) => metadata.name);
+      await namespace.kubectl(
+        'delete',
+        'pvc',
+        '--wait=false',
+        '--ignore-not-found',
+        ...names.map((each) => `data-${each}`),
+      );
+      await namespace.kubectl('delete', 'pod', '--wait=false', ...names);
+    },
+    async [Symbol.asyncDispose](): Promise<void> {
+      service.close();
+      await namespace[Symbol.asyncDispose]();
+    },
+  };
+}
+
+/** Runs one command on a connection of its own. Rejects with the reason if it cannot log in. */
+async function ask(options: RedisOptions, command: string, ...args: string[]): Promise<unknown> {
+  const client = new Redis({ ...options, retryStrategy: () => null, sentinelRetryStrategy: () => null });
+  const failure = once(client, 'error').then(([error]) => Promise.reject(error as Error));
+  return Promise.race([failure, client.call(command, ...args)]).finally(() => client.disconnect());
+}
+
+/** Waits until a probe has found that the servers lack their data, and checks that the Service has no endpoints. */
+async function assertClosed(namespace: Namespace, replaced: readonly RunningPod[] = []): Promise<void> {
+  await kubelet.until('the new pods wait for their data', () => {
+    const pods = namespace.servers.filter((pod) => !replaced.includes(pod));
+    assert.ok(!pods.some(({ isReady }) => isReady));
+    return pods.length === 3 && pods.every(({ event }) => event.includes('waiting for redis.initialData'));
+  });
+}
+
+const loadersIn = ({ name }: Namespace): RunningPod[] =>
+  kubelet.pods(name).filter(({ metadata }) => metadata.labels['app'] === 'kvraft-load');
+
+describe('docs/redis-kubernetes.md', { skip }, () => {
+  before(async () => {
+    const store = await startKvraft(1);
+    disposables.push(store, (kubernetes = await Kubernetes.start(store.ports)));
+    kubernetes.startControllers(chartControllers);
+    disposables.push((kubelet = new Kubelet(kubernetes.api, images)));
+  });
+
+  after(async () => {
+    for (const each of disposables.toReversed()) await each[Symbol.asyncDispose]();
+    rmSync(folder, { recursive: true });
+  });
+
+  test('BullMQ loses no acknowledged job in any step of the page', { skip: withoutBullMq }, async (t) => {
+    await using site = await createSite('shop');
+    const { namespace, shell, address } = site;
+    const variables = { PASSWORD: "old 'secret' #1", NEW_PASSWORD: 'new sécret' };
+    const before = { ...address, password: variables.PASSWORD };
+    const now = { ...address, password: variables.NEW_PASSWORD };
+    const redis = await RealRedis.start(t, 'redis-server');
+    await redis.ask('SET', 'origin', 'redis');
+    await redis.ask('CONFIG', 'SET', 'requirepass', variables.PASSWORD);
+    await using application = new QueueApplication({ ...before, port: redis.port }, { intervalMs: 200 });
+    await application.progress('on Redis');
+    await application.stop();
+
+    const values = blocks('Install', 'yaml')[0]!.replace('old-redis:6379', `127.0.0.1:${redis.port}`);
+    writeFileSync(join(site.directory, 'redis.yaml'), values);
+    assert.doesNotMatch(await shell(blocks('Install')[0], variables), /WARNING/);
+    assert.equal(await ask(before, 'GETSET', 'origin', 'kvraft'), 'redis');
+    assert.deepEqual(await ask(before, 'CONFIG', 'GET', 'maxmemory'), ['maxmemory', String(2 ** 30)]);
+    await assert.rejects(ask(address, 'GET', 'origin'), /NOAUTH/);
+    const natMap = (key: string): typeof address => {
+      const pod = namespace.servers.find(({ metadata }) =>
+        key.startsWith(`${metadata.name}.kvraft-servers.shop.svc:`),
+      );
+      return pod === undefined ? address : { host: pod.ip, port: site.port };
+    };
+    const viaSentinel = { sentinels: [address], name: 'mymaster', password: variables.PASSWORD, natMap };
+    assert.equal(await ask(viaSentinel, 'INCR', 'visits'), 1);
+    for (const { process } of namespace.servers)
+      assert.doesNotMatch(readFileSync(`/proc/${process?.pid}/cmdline`, 'utf8'), /secret/);
+    application.start(before);
+    await application.progress('on kvraft');
+    await site.healthy(3);
+
+    const first = namespace.server(0);
+    await kubelet.break(first, 'crashed');
+    await shell(blocks('Replace a lost node or volume')[0]);
+    await application.progress('without the first server');
+    await site.healthy(3, [first]);
+    assert.equal(
+      await ask({ ...before, host: namespace.server(0).ip, port: site.port }, 'GET', 'origin'),
+      'kvraft',
+    );
+
+    const [addPassword, removePassword] = blocks('Change the password');
+    await shell(addPassword, variables);
+    await application.progress('with both passwords');
+    await application.stop();
+    application.start(now);
+    await shell(removePassword, variables);
+    await application.progress('with the new password');
+    await site.healthy(3);
+    await assert.rejects(ask(before, 'GET', 'origin'), /WRONGPASS/);
+
+    await application.stop();
+    await ask(now, 'FLUSHALL');
+    await shell(blocks('Undo a flush')[0]);
+    application.start(now);
+    await application.progress('after the undo');
+
+    // The second to restore lies within a pause of the application, so that the expected jobs are known exactly.
+    await application.stop();
+    const expected = new Set(application.acknowledged);
+    const secondMs = Math.ceil(Date.now() / 1_000 + 0.5) * 1_000;
+    await kubelet.until('that second is over', () => Date.now() > secondMs + 500);
+    application.start(now);
+    await application.progress('after that second');
+    await kubelet.until('that second is restorable', async () => {
+      const list = await shell('kubectl exec deployment/kvraft-backup -- kvraft backup list --json /backups');
+      const { periods } = JSON.parse(list) as { periods: { until: string }[] };
+      return periods.some(({ until }) => Date.parse(until) > secondMs);
+    });
+    await application.stop();
+    const lost = namespace.servers;
+    await site.lose(lost);
+    await assertClosed(namespace, lost);
+    const TIME = new Date(secondMs).toISOString().replace('.000', '');
+    await shell(blocks('Restore a point in time')[0], { TIME });
+    for (const jobs of [application.acknowledged, application.processed])
+      for (const id of jobs) if (!expected.has(id)) jobs.delete(id);
+    application.start(now);
+    await application.progress('after the restore');
+    await application.drain();
+    assert.equal(await ask(now, 'GET', 'origin'), 'kvraft');
+    await site.healthy(3, lost);
+  });
+
+  test('a release with TLS and generated passwords is closed until it has a dump, and loads it once', async (t) => {
+    const authority = await Authority.create(folder);
+    const servername = 'kvraft.dump.svc';
+    const files = await authority.issue('tls', { hosts: ['*.kvraft-servers.dump.svc', servername] });
+    const [ca = '', cert = '', key = ''] = [files.ca, files.cert, files.key].map((file) =>
+      readFileSync(file, 'utf8'),
+    );
+    await using site = await createSite('dump', {
+      certificate: { 'ca.crt': ca, 'tls.crt': cert, 'tls.key': key },
+    });
+    const { namespace, shell } = site;
+    await kubernetes.api.call('POST', namespace.path('persistentvolumeclaims'), {
+      metadata: { name: 'old-redis' },
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+    });
+    writeFileSync(join(site.directory, 'redis.yaml'), blocks('Initial data', 'yaml')[0]!);
+    await shell(
+      `helm install kvraft deploy/helm/kvraft --values redis.yaml --set 'redis.users.reader=~* +@read +info' \\
+        --set tls.enabled=true,tls.secretName=certificate,tls.clientCertAuth=true,backup.enabled=true`,
+    );
+    await assertClosed(namespace);
+    const loader = await kubelet.until('the Job names the missing file', () =>
+      loadersIn(namespace).find(({ log }) => log.includes('dump.rdb')),
+    );
+
+    const redis = await RealRedis.start(t, 'redis-server');
+    await redis.ask('SET', 'origin', 'redis');
+    await redis.ask('SAVE');
+    cpSync(join(redis.directory, 'dump.rdb'), join(loader.mounts.get('/initial-data')!, 'dump.rdb'));
+    await site.healthy(3);
+    const as = (username: string): RedisOptions => ({
+      ...{ ...site.address, tls: { servername, ca, cert, key } },
+      ...{
+        username,
+        password: namespace.passwordOf(username, 0) ?? assert.fail(`no password for ${username}`),
+      },
+    });
+    assert.equal(await ask(as('reader'), 'GET', 'origin'), 'redis');
+    await assert.rejects(ask(as('reader'), 'DEL', 'origin'), /NOPERM/);
+    await kubelet.until('a backup is written', async () =>
+      (
+        await shell('kubectl exec deployment/kvraft-backup -- kvraft backup list /backups').catch(() => '')
+      ).includes('.kvb'),
+    );
+
+    const jobs = (): Promise<string> => namespace.kubectl('get', 'jobs', '--output=jsonpath={..succeeded}');
+    await kubelet.until('the Job has succeeded', async () => (await jobs()) === '1');
+    for (const extraArgs of [['--skip-unsupported'], []]) {
+      await site.upgrade({ redis: { initialData: { extraArgs } } });
+      assert.equal(await namespace.kubectl('get', 'jobs', '--output=name'), '');
+    }
+
+    // Without lookup, there is another Job, which must not fill a store that the application has emptied.
+    await ask(as('default'), 'FLUSHALL');
+    await shell(
+      `helm get values kvraft --output=yaml | helm template kvraft deploy/helm/kvraft --values - \\
+        --set redis.secretName=kvraft-credentials --show-only=templates/redis.yaml | kubectl apply --filename -`,
+    );
+    await kubelet.until('the second Job has finished', () =>
+      loadersIn(namespace).some((pod) => pod !== loader && pod.log.includes('already has its data')),
+    );
+    assert.equal(await ask(as('default'), 'DBSIZE'), 0);
+
+    await assert.rejects(site.upgrade({ replicas: 1 }), { stderr: /cannot decrease/ });
+    const plain = [chart, '--reset-values'];
+    await assert.rejects(namespace.helm('upgrade', 'kvraft', ...plain), {
+      stderr: /redis\.enabled cannot change/,
+    });
+    const rendered = await namespace.helm(
+      'template',
+      'kvraft',
+      chart,
+      '--show-only=templates/stateful-set.yaml',
+    );
+    await assert.rejects(kubernetes.apply('dump', rendered), /Forbidden|immutable/);
+    await namespace.helm('uninstall', 'kvraft');
+    await assert.rejects(namespace.helm('install', 'kvraft', chart), {
+      stderr: /from a release with redis\.enabled=true/,
+    });
+  });
+
+  test('a cache without a password or volumes grows, and survives the loss of most pods', async () => {
+    await using site = await createSite('cache');
+    const { namespace, address } = site;
+    const redis = { enabled: true, requirePassword: false, config: { save: '' } };
+    await site.install({ redis, replicas: 1, storage: { ephemeral: true } });
+    const rollOut = (): Promise<string> => site.shell('kubectl rollout status statefulset kvraft');
+    await rollOut();
+    assert.equal(await ask(address, 'INCR', 'visits'), 1);
+    assert.deepEqual(await namespace.claims(), []);
+    await assert.rejects(site.upgrade({ redis: { initialData: { claimName: 'a' } } }), {
+      stderr: /only to a new release/,
+    });
+
+    await site.upgrade({ replicas: 3 });
+    await rollOut();
+    assert.equal(await ask(address, 'INCR', 'visits'), 2);
+
+    const lost = namespace.servers.slice(0, 2);
+    await site.lose(lost);
+    await kubelet.until(
+      'the new pods are ready',
+      () => namespace.servers.filter((pod) => pod.isReady).length === 3,
+    );
+    assert.equal(await ask(address, 'INCR', 'visits'), 3);
+  });
+});
