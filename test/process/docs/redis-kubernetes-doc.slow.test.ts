@@ -279,13 +279,10 @@ describe('docs/redis-kubernetes.md', { skip }, () => {
     await assert.rejects(namespace.helm('upgrade', 'kvraft', ...plain), {
       stderr: /redis\.enabled cannot change/,
     });
-    const rendered = await namespace.helm(
-      'template',
-      'kvraft',
-      chart,
-      '--show-only=templates/stateful-set.yaml',
-    );
-    await assert.rejects(kubernetes.apply('dump', rendered), /Forbidden|immutable/);
+    const render = 'helm template kvraft deploy/helm/kvraft --show-only=templates/stateful-set.yaml';
+    await assert.rejects(shell(`${render} | kubectl replace --filename -`), {
+      stderr: /Forbidden|immutable/,
+    });
     await namespace.helm('uninstall', 'kvraft');
     await assert.rejects(namespace.helm('install', 'kvraft', chart), {
       stderr: /from a release with redis\.enabled=true/,
