@@ -179,7 +179,15 @@ const openToProtocols = {
     ...['redis/dry-run', 'redis/flags', 'redis/key-spec', 'redis/port-commands', 'redis/cursors/format'],
   ],
   'server/service': [
-    ...['kv-service', 'admin', 'access/gate', 'access/principal', 'access/peer', 'access/login-tokens'],
+    ...[
+      'kv-service',
+      'admin',
+      'access/gate',
+      'access/principal',
+      'access/peer',
+      'access/login',
+      'access/login-tokens',
+    ],
     ...['watch/watch', 'watch/pages', 'watch/read-scope', 'watch/transaction-reader'],
     ...['redis/clients', 'redis/subscriptions', 'redis/tracker', 'redis/waiters'],
   ],

@@ -240,6 +240,17 @@ test('Redis cannot start without the append-only file that its configuration exp
   assert.deepEqual([rest.read('dump.rdb'), rest.isGuarded()], ['version 1', true]);
 });
 
+test('the guard stays if a write completes during the last save', async (t) => {
+  for (const isLate of [false, true]) {
+    const { state, saves, isGuarded } = await stage(t);
+    state.version = 1;
+    if (isLate) state.onChunk = () => void (state.version = 2);
+    await saves.leave('default');
+    saves.stopped();
+    assert.equal(isGuarded(), isLate);
+  }
+});
+
 test('a replica gets its guard when the upgrade is finished', async (t) => {
   const { state, pass, ...rest } = await stageAt(t, 6, REPLICA);
   await pass(500);

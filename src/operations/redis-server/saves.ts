@@ -109,8 +109,8 @@ export class Saves implements Snapshots {
   #guardAtMs = 0;
   /** The host's count of writes at the last write-back of this run, or null. */
   #writesAtWriteBack: number | null = null;
-  /** True if the files had every write of this server once the stop had disconnected the clients. */
-  #isComplete = false;
+  /** Likewise at the stop, if the files had all of those writes. */
+  #writesAtLastSave: number | null = null;
 
   constructor(parts: SavesParts) {
     const { volume, translation, clock } = parts;
@@ -200,7 +200,7 @@ export class Saves implements Snapshots {
     if (server.version !== 0 && !entriesIn(volume.directory, files).some(isRead)) return false;
     // The other members can acknowledge writes after this one has stopped. Only a write-back shows that the operator has ended those.
     if (volume.member.stage !== 'alone') return this.#isWrittenBack;
-    return this.#isComplete || volume.record.version === server.version;
+    return this.#writesAtLastSave === this.#host.writes() || volume.record.version === server.version;
   }
 
   /** Whether this run has had a write-back, and no client has written since. */
@@ -316,13 +316,16 @@ export class Saves implements Snapshots {
     const exists = entriesIn(volume.directory, translation.files).includes(translation.files.snapshot);
     // Beside an append-only file, Redis's own snapshot can be of any age.
     const isOld = !exists || (this.#isAppendOnly && this.#rules.length > 0 && !volume.record.isWriteBack);
-    this.#isComplete =
+    // A write of another protocol can still be in flight, because only Redis's connections have been drained.
+    const writes = this.#host.writes();
+    const isComplete =
       (mode === 'default' && this.#changes === 0 && !isOld) ||
       (await this.#request(mode === 'save' ? 'save' : 'stop', { isLast: true }).then(
         () => true,
         () => false,
       ));
-    return this.#isComplete;
+    this.#writesAtLastSave = isComplete ? writes : null;
+    return isComplete;
   }
 
   /** Whether a dump depends on other servers, which can be gone for good. */

@@ -1,7 +1,6 @@
-import type { Socket } from 'node:net';
 import type { Clock } from '../../base/clock.ts';
 import type { Accept, ClientPort } from './client-port.ts';
-import { SocketStream } from './socket-stream.ts';
+import { SocketStream, type Divert } from './socket-stream.ts';
 
 /** A port without a socket of its own, which gets the connections that another one has diverted. */
 export class DivertedPort implements ClientPort {
@@ -24,7 +23,7 @@ export class DivertedPort implements ClientPort {
   }
 
   /** `first` is the input that the other port has read. */
-  take(socket: Socket, first: Buffer): void {
+  take(...[socket, first]: Parameters<Divert>): void {
     if (this.#accept === null) socket.destroy();
     else if (this.#accept(new SocketStream(socket, this.#clock))) socket.emit('data', first);
   }

@@ -234,7 +234,7 @@ export class RedisPorts implements Listener {
       acl,
     };
     const screen = (peer: Peer): Buffer | null =>
-      options.identity.redisRules.protectedModeRefusal(peer) === null ? null : PROTECTED;
+      options.identity.redisRules.protectedModeRefusal(peer.address) === null ? null : PROTECTED;
     const listener = new RedisListener({
       ...options,
       divert,

@@ -91,6 +91,11 @@ export type AccessRequest =
       readonly isStep?: boolean;
     }
   /** Requires authentication, and `right` on at least one key. `key` is the requested key, which a denial names. */
-  | { readonly type: 'any'; readonly right?: PermissionLevel | undefined; readonly key?: string | undefined };
+  | {
+      readonly type: 'any';
+      readonly right?: PermissionLevel | undefined;
+      readonly key?: string | undefined;
+      readonly usesLog?: true;
+    };
 
 export const AUTHENTICATED: AccessRequest = { type: 'any' };

@@ -2,9 +2,13 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { get } from 'node:https';
+import { createConnection } from 'node:net';
 import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { connect } from 'kvraft/client';
+import { allClientFeatures, encodeHello, RPC_PREAMBLE, RPC_VERSION } from '#dist/api/rpc/rpc-handshake.js';
+import { packFrame } from '#dist/common/frame.js';
 import { commandIn, type CommandResult } from '../../support/command.ts';
 import { Authority } from '../../support/common/tls/authority.ts';
 import { freePorts } from '../../support/ports.ts';
@@ -74,9 +78,10 @@ test('every command works through a Redis port, and a backup outlasts that serve
     ['upgrade --check', /all servers run/],
     ['top --once', /requests\/s/],
     ['du', /started/],
-    ['slow-requests', /./],
+    ['slow-requests --json', /"requests"/],
     ['user list', /default/],
-    ['settings set historyMsMax 2h', /./],
+    ['settings set historyMsMax 2h', /historyMsMax|OK/],
+    ['settings list', /historyMsMax +2 ?h.*cluster/],
     ['redis flushall', /OK/],
     ['undo --flush', /1 key/],
     ['compact --yes', /after/],
@@ -112,6 +117,8 @@ test('a Redis user who is no administrator gets the metrics with INFO, and never
     'app on >pw ~* &* +@all -@admin',
     'monitor on >pw +info',
     'reader on >pw ~* +get',
+    'keys on >pw ~* +@all',
+    'former off >pw ~* &* +@all',
     'zoë on >pässword ~* &* +@all',
   ];
   const server = await withHttp(
@@ -130,6 +137,8 @@ test('a Redis user who is no administrator gets the metrics with INFO, and never
     ['app:pw', 200, 403],
     ['monitor:pw', 200, 403],
     ['reader:pw', 403, 403],
+    ['keys:pw', 200, 403],
+    ['former:pw', 401, 401],
     ['default:wrong', 401, 401],
     [null, 401, 401],
   ] as const) {
@@ -163,6 +172,24 @@ test('a Redis user who is no administrator gets the metrics with INFO, and never
   ])
     await assert.rejects(attempt(), { code: 'PERMISSION_DENIED' });
 
+  await t.test('it opens no session, and a token of its own has its rules', async () => {
+    const sessionOf = async (login: object): Promise<unknown> => {
+      await using client = await connect({ servers: addressOf(server), ...login });
+      return await client.put('redis/0/other', '1').then(
+        () => 'OK',
+        (error: Error) => error.message,
+      );
+    };
+    assert.match(String(await sessionOf({ user: 'monitor', password: 'pw' })), /not allowed/);
+    assert.doesNotMatch(
+      await (await server.request(`default:${PASSWORD}`, '/v1/cluster/holders?what=sessions')).text(),
+      /monitor/,
+    );
+    await using admin = await connect({ servers: addressOf(server), user: 'default', password: PASSWORD });
+    const { token } = await admin.access.createToken('app');
+    assert.equal(await sessionOf({ token }), 'OK');
+  });
+
   await t.test('an administrator loses the keys together with its rules', async () => {
     await using admin = await connect({ servers: addressOf(server), user: 'zoë', password: 'pässword' });
     await admin.get('redis/0/kept');
@@ -195,6 +222,51 @@ test("a replica's own users apply too", async (t) => {
   assert.equal(await statuses('/metrics'), '200,200,401');
 });
 
+test('rename-command and min-replicas-to-write hold for an administrator', async (t) => {
+  const run = async (flags: string, line: string): Promise<string> => {
+    const member = await launchMember(t, flags.split(' '));
+    await untilReply(member, 'EXISTS none', '0');
+    const { stdout, stderr } = await remotely(addressOf(member), [
+      ...line.split(' '),
+      '--timeout',
+      '2s',
+    ]).ended();
+    await member.process.stop();
+    return stdout + stderr;
+  };
+  assert.match(
+    await run('--rename-command FLUSHALL hidden', 'redis flushall'),
+    /not allowed to run flushall/,
+  );
+  assert.match(await run('--rename-command FLUSHALL hidden', 'redis set a 1'), /^OK/m);
+  assert.match(await run('--rename-command REPLCONF hidden', 'redis get a'), /not allowed to use/);
+
+  const [primary, replica] = (await startReplicas(t, 2)) as [Member, Member];
+  await replica.process.stop();
+  await restart(primary, (flags) => [...flags, '--min-replicas-to-write', '1']);
+  await untilReply(primary, 'SET a 1', /^NOREPLICAS/);
+  await using db = await connect({
+    servers: addressOf(primary),
+    user: 'default',
+    password: PASSWORD,
+    timeout: 2_000,
+  });
+  assert.notEqual(await db.get('redis/0/started'), null);
+  await assert.rejects(db.put('a', '1'), /NOREPLICAS/);
+});
+
+test('before its login, a client learns no addresses, and cannot send a large request', async (t) => {
+  const [primary, replica] = (await startReplicas(t, 2)) as [Member, Member];
+  const socket = createConnection(primary.service.port, '127.0.0.1');
+  const hello = encodeHello({ version: RPC_VERSION, features: allClientFeatures, clusterId: '' });
+  socket.write(Buffer.concat([RPC_PREAMBLE, hello, packFrame([Buffer.alloc(100_000)])]));
+  const received = await buffer(socket);
+  assert.ok(received.includes('PROTOCOL') && !received.includes('127.0.0.1'), received.toString());
+  await using db = await connect({ servers: addressOf(primary), user: 'default', password: PASSWORD });
+  await db.put('large', Buffer.alloc(100_000));
+  assert.ok((await db.status()).servers.some(({ port }) => port === replica.service.port));
+});
+
 test('a backup with a new password waits until the primary has it, but not with a wrong one', async (t) => {
   const [primary, replica] = (await startReplicas(t, 2)) as [Member, Member];
   const withNewPassword = (flags: string[]): string[] =>
@@ -223,10 +295,11 @@ test('a server that refuses data commands takes no write from another protocol',
     '--timeout',
     '1s',
   ]).ended();
-  assert.deepEqual([code, /MASTERDOWN.*KVRAFT_REPLICAS/.test(stderr)], [4, true], stderr);
+  assert.deepEqual([code, /MASTERDOWN.*kvraft status/.test(stderr)], [4, true], stderr);
   const put = () => primary.request(`default:${PASSWORD}`, '/v1/keys/early', { method: 'PUT', body: '1' });
-  assert.match(await (await put()).text(), /MASTERDOWN/);
-  assert.equal((await primary.request(null, '/readyz')).status, 503);
+  assert.match(await (await put()).text(), /MASTERDOWN.*KVRAFT_REPLICAS/);
+  const readiness = await primary.request(null, '/readyz');
+  assert.deepEqual([readiness.status, (await readiness.text()).includes('KVRAFT_REPLICAS')], [503, false]);
   assert.equal((await primary.request(`default:${PASSWORD}`, '/metrics')).status, 200);
 
   await launchMember(t, replicaFlags(primary.service));

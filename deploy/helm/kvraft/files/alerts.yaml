@@ -121,8 +121,9 @@ groups:
             Find out which other programs write to this disk, and move them or the server. Every write waits for the
             disks of a majority of the servers.
 
+      # The window is shorter than `for`, so that the failures of one election do not fire this rule or the next.
       - alert: KvraftWritesFail
-        expr: rate(kvraft_proposals_failed_total{job="kvraft"}[5m]) > 0
+        expr: rate(kvraft_proposals_failed_total{job="kvraft"}[2m]) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -132,7 +133,7 @@ groups:
             or its disks are full.
 
       - alert: KvraftReadsFail
-        expr: rate(kvraft_reads_failed_total{job="kvraft"}[5m]) > 0
+        expr: rate(kvraft_reads_failed_total{job="kvraft"}[2m]) > 0
         for: 5m
         labels: { severity: warning }
         annotations:

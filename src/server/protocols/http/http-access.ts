@@ -7,7 +7,8 @@ import { EVICTION_POLICIES } from '../../../api/eviction-policies.ts';
 import { defined } from '../../../base/defined.ts';
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
 import { escapeBytes, unescapeBytes } from '../../listeners/escaped-bytes.ts';
-import { tokenOf, type Principal } from '../../service/access/principal.ts';
+import { tokenOf } from '../../service/access/login.ts';
+import type { Principal } from '../../service/access/principal.ts';
 import { liftedBy, type WriteOutcome } from '../../service/kv-service.ts';
 import {
   accessFailure,

@@ -7,7 +7,8 @@ import type { Permissions } from '../../../state/access/permissions.ts';
 import { prefixEnd } from '../../../api/transaction.ts';
 import { makeLoginToken, type LoginToken } from '../../service/access/login-tokens.ts';
 import type { Peer } from '../../service/access/peer.ts';
-import { unauthenticated, type Login, type Principal } from '../../service/access/principal.ts';
+import type { Login } from '../../service/access/login.ts';
+import { unauthenticated, type Principal } from '../../service/access/principal.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { KvService, RequestSettings } from '../../service/kv-service.ts';
 import type { HttpExchange } from './http-exchange.ts';
@@ -54,7 +55,7 @@ export class HttpLogins {
       const { login } = principal;
       assert(typeof login?.by === 'object', 'the gate admits only a valid password or token');
       // The token would also be valid at ports without these rules.
-      const denial = principal.peer.redisRules?.denialOf(login.user, false) ?? null;
+      const denial = principal.peer.redisRules?.limitOf(login) ?? null;
       if (denial !== null) return answer(denial);
       const { by } = login;
       // A login token cannot be exchanged for a newer one.

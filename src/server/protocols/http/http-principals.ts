@@ -2,7 +2,8 @@ import { KvraftError } from '../../../common/errors.ts';
 import type { PermissionLevel } from '../../../api/access-change.ts';
 import type { Credentials } from '../../../api/wire/credentials.ts';
 import type { Gate } from '../../service/access/gate.ts';
-import { unauthenticated, type Login, type Principal } from '../../service/access/principal.ts';
+import type { Login } from '../../service/access/login.ts';
+import { unauthenticated, type Principal } from '../../service/access/principal.ts';
 import type { Peer } from '../../service/access/peer.ts';
 import {
   isFromOtherSite,

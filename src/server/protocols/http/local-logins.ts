@@ -7,7 +7,7 @@
  */
 import { isSecretOf, parseToken } from '../../../common/token.ts';
 import type { LoginToken } from '../../service/access/login-tokens.ts';
-import type { Login } from '../../service/access/principal.ts';
+import type { Login } from '../../service/access/login.ts';
 
 /** The limits per user and per server. A login beyond one of them ends the oldest that counts toward it. */
 export const USER_LOGINS_MAX = 20;

@@ -60,7 +60,10 @@ export function dataRefusal(client: RedisClient): RedisError | null {
 }
 
 /** The `min-replicas-to-write` in effect. */
-export const replicasMinOf = ({ replication, replicaSet }: RedisCluster): number =>
+export const replicasMinOf = ({
+  replication,
+  replicaSet,
+}: Pick<RedisCluster, 'replication' | 'replicaSet'>): number =>
   replication === undefined ? 0 : Math.max(replication.replicasMin, replicaSet?.replicasMin() ?? 0);
 
 /** As in Redis, messages and the script cache need no replicas. */

@@ -9,7 +9,8 @@ import { CHANNEL, PATTERN, SHARD_CHANNEL, type TopicKind } from '../../../state/
 import { encodeReply, type RedisError, type Reply, type RespVersion } from '../../../api/redis/reply.ts';
 import type { WatchedKey } from '../../../api/redis/request.ts';
 import type { RequestListenerOptions } from '../../listeners/request-connection.ts';
-import type { Login, Principal } from '../../service/access/principal.ts';
+import type { Login } from '../../service/access/login.ts';
+import type { Principal } from '../../service/access/principal.ts';
 import {
   endpoint,
   type CommandStatistics,

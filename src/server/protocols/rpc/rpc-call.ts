@@ -39,6 +39,9 @@ export interface RpcExecutionHost {
   canRead(feature: number): boolean;
   /** True if a reply of `replyBytes` (by default, of any size) can be built now. */
   hasCapacity(replyBytes?: number): boolean;
+  /** The servers at the addresses that this client can use. */
+  servers(): readonly RpcServerAddress[];
+  loggedIn(): void;
   /** Completes a request of this type that held `bytes` of memory. `frame` is null if it has no reply. */
   reply(type: RpcRequestType, bytes: number, frame: Buffer | null): void;
 }

@@ -38,6 +38,7 @@ const flowLimits: FlowLimits = {
 };
 /** Frames up to this total size are concatenated into one write. */
 const joinBytesMax = 64 * 1024;
+const guestFrameBytesMax = 16 * 1024;
 
 /**
  * One RPC connection: it decodes frames, passes requests to the execution and writes replies as they
@@ -52,6 +53,8 @@ export class RpcConnection implements ClientConnection {
   readonly #execution: RpcExecution;
   #preambleBytes = 0;
   #isWelcome = false;
+  /** Until its login, a client at a Redis port learns no addresses, and sends only small frames, as in Redis. */
+  #isGuest = false;
   /** Bits of `clientFeature`. */
   #clientFeatures = 0;
   /** False once input is closed. The connection then answers the requests already received, and closes. */
@@ -72,6 +75,8 @@ export class RpcConnection implements ClientConnection {
     const host: RpcExecutionHost = {
       canRead: (feature) => (this.#clientFeatures & feature) !== 0,
       hasCapacity: (replyBytes) => this.#hasCapacity(replyBytes),
+      servers: () => this.#servers,
+      loggedIn: () => this.#loggedIn(),
       reply: (type, bytes, frame) => this.#reply(type, bytes, frame),
     };
     this.#execution = new RpcExecution(setup, host, stream.peer);
@@ -169,14 +174,16 @@ export class RpcConnection implements ClientConnection {
     if (refusal !== null) return this.#closeWith(encodeRefusal(refusal));
     this.#isWelcome = true;
     this.#clientFeatures = hello.features;
-    this.#decoder.frameBytesMax = rpcLimits.frameBytesMax;
+    const { principal } = this.#execution;
+    this.#isGuest = principal.peer.redisRules !== undefined && !principal.isAuthenticated;
+    this.#decoder.frameBytesMax = this.#isGuest ? guestFrameBytesMax : rpcLimits.frameBytesMax;
     const { engine, serverId, settings } = this.#setup;
     const { keyBytesMax, valueBytesMax } = settings;
     const servers = this.#servers;
     const { clusterId } = engine.status();
     const leaderId = engine.leaderServer();
     const server = { clusterId, serverId, leaderId, servers, keyBytesMax, valueBytesMax };
-    const features = allFeatures | (this.#execution.principal.isShutOut ? SHUT_OUT : 0);
+    const features = allFeatures | (principal.isShutOut ? SHUT_OUT : 0);
     this.#write(encodeWelcome({ features, ...server }));
     if ((hello.features & clientFeature.servers) !== 0) this.#setup.followers.add(this);
   }
@@ -188,7 +195,14 @@ export class RpcConnection implements ClientConnection {
   }
 
   get #servers(): readonly RpcServerAddress[] {
-    return this.#execution.principal.peer.redisRules?.servers ?? this.#setup.servers();
+    return this.#isGuest ? [] : (this.#execution.principal.peer.redisRules?.servers ?? this.#setup.servers());
+  }
+
+  #loggedIn(): void {
+    if (!this.#isGuest) return;
+    this.#isGuest = false;
+    this.#decoder.frameBytesMax = rpcLimits.frameBytesMax;
+    if (this.#setup.followers.has(this)) this.sendNotice();
   }
 
   #refusalOf({ version, clusterId }: RpcHello): RpcRefusal | null {

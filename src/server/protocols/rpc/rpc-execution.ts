@@ -123,8 +123,9 @@ export class RpcExecution {
     switch (request.type) {
       case 'login':
         return this.#setup.service.gate.enter(this.principal, request, call.deadlineMs, (refusal) => {
-          if (refusal === null) call.answer(encodeReply.done(id));
-          else call.fail(refusal);
+          if (refusal !== null) return call.fail(refusal);
+          call.answer(encodeReply.done(id));
+          this.#host.loggedIn();
         });
       case 'set-name':
         this.principal.clientName = request.name;
@@ -202,14 +203,14 @@ export class RpcExecution {
   }
 
   #status(): RpcStatus {
-    const { engine, service, serverId, servers } = this.#setup;
+    const { engine, service, serverId } = this.#setup;
     const { clusterId, leaderId, term, commitIndex, lastApplied, stateHash } = engine.status();
     // The hash would let a user test guesses of values without having read permission.
     const isAdministrator = this.principal.enforcedPermissions?.mayAll('manage') !== false;
     const { version, keyCount: keys } = service.store;
     return {
       ...{ clusterId, serverId, leaderId: leaderId === -1 ? null : leaderId, term, commitIndex, lastApplied },
-      ...{ version, keys, stateHash: isAdministrator ? stateHash : '', servers: servers() },
+      ...{ version, keys, stateHash: isAdministrator ? stateHash : '', servers: this.#host.servers() },
     };
   }
 

@@ -21,7 +21,8 @@ import { LegacyClients, type LegacySetup } from './legacy-clients.ts';
 import { isOrphan } from './login-tokens.ts';
 import { PasswordVerifier } from './password-verifier.ts';
 import type { Credentials } from '../../../api/wire/credentials.ts';
-import { Principal, tokenOf, unauthenticated, type Login, type PrincipalHost } from './principal.ts';
+import { tokenOf, type Login } from './login.ts';
+import { Principal, unauthenticated, type PrincipalHost } from './principal.ts';
 import { MIGRATING } from '../../../state/frozen/refusal.ts';
 import { Auditor } from './auditor.ts';
 import type { TokenUses } from './token-uses.ts';
@@ -160,7 +161,7 @@ export class Gate implements PrincipalHost {
     isStale = false,
   ): void {
     const done = (refusal: KvraftError | null): void => principal.guard.run(callback, refusal);
-    const shutOut = principal.peer.redisRules?.protectedModeRefusal(principal.peer) ?? null;
+    const shutOut = principal.peer.redisRules?.protectedModeRefusal(principal.peer.address) ?? null;
     if (shutOut !== null) return this.#setup.clock.defer(() => done(shutOut));
     if (
       'token' in credentials &&
@@ -332,7 +333,7 @@ function legacyRefusal(login: Login): KvraftError {
 const mayApplyLater = ({ peer, protocol }: Principal, credentials: Credentials): boolean =>
   protocol === 'rpc' &&
   'user' in credentials &&
-  peer.redisRules?.declares(credentials.user, credentials.password) === true;
+  peer.redisRules?.awaitsPassword(credentials.user, credentials.password) === true;
 
 const unappliedPassword = (): KvraftError =>
   new KvraftError(

@@ -41,7 +41,6 @@ import { describeOp, describeRedis } from '../../../state/machine/describe.ts';
 import type { Refused } from '../refusals.ts';
 import type { Auditor } from './auditor.ts';
 import { denied, unauthenticated, type Principal } from './principal.ts';
-import type { RedisRules } from './redis-rules.ts';
 import type { RequestRates } from './request-rates.ts';
 import { liftRefusal } from './restrictions.ts';
 
@@ -155,8 +154,7 @@ export class Policy {
     const permissions = principal.permissions;
     if (permissions === null) return principal.refusal;
     principal.noteRequest();
-    const { redisRules } = principal.peer;
-    const byRules = redisRules === undefined ? null : refusalBy(redisRules, principal.user, request);
+    const byRules = principal.redisRefusal(request);
     if (byRules !== null) return byRules;
     // The Redis port decides for each command.
     if (machine.isLoading && principal.protocol !== 'redis') return stillLoading();
@@ -263,18 +261,6 @@ export class Policy {
     for (const key of this.#setup.machine.leaseKeys(lease)) if (!permissions.may('write', key)) return false;
     return true;
   }
-}
-
-/** A server that refuses Redis's data commands can have outdated data, or give it up. Its status stays available. */
-function refusalBy(rules: RedisRules, user: string, request: AccessRequest): KvraftError | null {
-  const isForStatus = request.type === 'any' && request.right === undefined;
-  const reason = isForStatus ? '' : rules.whyUnavailable;
-  return (
-    rules.denialOf(user, isForStatus) ??
-    (reason === ''
-      ? null
-      : new KvraftError('NOT_LEADER', `this server refuses requests: ${reason}`, { retryable: true }))
-  );
 }
 
 /** The error for a Redis command that a role denies. */

@@ -1,34 +1,19 @@
 import { DEFAULT_USER } from '../../../api/access-change.ts';
+import type { AccessRequest } from '../requests.ts';
 import type { Denial, Limit, Refusals, Refused } from '../refusals.ts';
 import { KvraftError, ProtectedModeError } from '../../../common/errors.ts';
 import { unguarded, type Guard } from '../../../common/guard.ts';
-import type { PasswordHash } from '../../../common/password-hash.ts';
 import type { AccessView } from '../../../state/access/access.ts';
 import { ALL_PERMISSIONS, NO_PERMISSIONS, type Permissions } from '../../../state/access/permissions.ts';
 import type { PermissionLevel } from '../../../api/access-change.ts';
 import { SERVER } from '../../../state/commands.ts';
 import { migrating } from '../../../state/frozen/refusal.ts';
 import type { Credential, LegacyClients } from './legacy-clients.ts';
+import { tokenOf, type Login } from './login.ts';
 import { isOfPassword } from './login-tokens.ts';
 import { UNKNOWN_PEER, type Peer } from './peer.ts';
 import type { TokenUses } from './token-uses.ts';
 import { passesProtectedMode, type ProtectedMode } from './protected-mode.ts';
-
-/** An authenticated user and the credential used. The login is valid as long as the credential is. */
-export interface Login {
-  readonly user: string;
-  readonly id: number;
-  readonly by:
-    | { readonly password: PasswordHash }
-    | { readonly token: string; readonly hash: string }
-    | 'certificate';
-  /** As in Redis, the login lasts when ACL rules disable the user or change its passwords. Only a Redis port has such logins. */
-  readonly lasts?: true;
-}
-
-/** The id of the token with which a client has logged in, or null. */
-export const tokenOf = (login: Login | null): string | null =>
-  typeof login?.by === 'object' && 'token' in login.by ? login.by.token : null;
 
 /** The services that a principal needs from the server. */
 export interface PrincipalHost {
@@ -105,7 +90,7 @@ export class Principal {
     if (whyClosed !== '' && !access.isOn) return unauthenticated(`authentication required: ${whyClosed}`);
     const mode = this.isShutOut ? this.#host.protectedMode : null;
     if (mode !== null) return new ProtectedModeError(mode.refusal);
-    return this.peer.redisRules?.protectedModeRefusal(this.peer) ?? authenticationRequired();
+    return this.peer.redisRules?.protectedModeRefusal(this.peer.address) ?? authenticationRequired();
   }
 
   /** Counts and logs a request of this client that exceeds a limit. */
@@ -184,6 +169,11 @@ export class Principal {
     return this.#host.isClosed ? this.peer.isOwner === true : !this.isShutOut;
   }
 
+  /** See `RedisRules.refusalOf`. Null at other ports. */
+  redisRefusal(request: AccessRequest): KvraftError | null {
+    return this.#login && (this.peer.redisRules?.refusalOf(this.#login, request) ?? null);
+  }
+
   /** For filtering the results of an admitted request. The policy decides whether to admit one. */
   can(right: PermissionLevel, key: string): boolean {
     return this.enforcedPermissions?.may(right, key) !== false;
@@ -257,8 +247,10 @@ export class Principal {
     if (login === null) return this.peer.isOwner === true && this.#goesByCertificate ? ALL_PERMISSIONS : null;
     if (!this.#host.isValid(login) || !this.isAdmittedAs(login)) return null;
     const { redisRules } = this.peer;
-    if (redisRules?.protectedModeRefusal(this.peer)) return null;
-    return (redisRules ?? this.#host.access).permissionsOf(login.user);
+    if (redisRules === undefined) return this.#host.access.permissionsOf(login.user);
+    return redisRules.protectedModeRefusal(this.peer.address) === null
+      ? redisRules.permissionsOf(login)
+      : null;
   }
 }
 

@@ -11,7 +11,7 @@ import type { Gate } from '../access/gate.ts';
 import type { Policy } from '../access/policy.ts';
 import type { Principal } from '../access/principal.ts';
 import type { Activity } from '../activity/activity.ts';
-import { AUTHENTICATED, type AccessRequest } from '../requests.ts';
+import type { AccessRequest } from '../requests.ts';
 import { noteFullDisk, type Proposer } from './proposer.ts';
 import { ReplyWaiters } from './reply-waiters.ts';
 
@@ -169,7 +169,7 @@ function requestOf(command: ClientCommand): AccessRequest {
     case 'register':
     case 'keep-alive':
     case 'end-session':
-      return AUTHENTICATED;
+      return { type: 'any', usesLog: true };
     case 'note-backup':
     case 'note-archive':
     case 'note-backups':

@@ -26,10 +26,10 @@ function permissionsFor(user: AclUser): Permissions {
   return cache.get(user) as Permissions;
 }
 
-/** Null if the rules lack the user. */
+/** Null if the rules lack the user, or disable it. */
 export function ownPermissions({ users }: OwnRules, name: string): Permissions | null {
   const user = users.get(name);
-  return user === undefined ? null : permissionsFor(user);
+  return user?.isOn === true ? permissionsFor(user) : null;
 }
 
 export const admitsLogin = (
