@@ -8,6 +8,7 @@ export const programNames = [
   ...['etcd', 'etcdctl', 'h2load'],
   ...['nutcracker', 'haproxy', 'promtool', 'prometheus', 'prometheus-redis-exporter'],
   ...['kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm'],
+  ...['kube-scheduler', 'kubelet', 'kube-proxy', 'coredns', 'containerd', 'cni', 'catatonit', 'iptables'],
   ...['patroni', 'patronictl', 'postgres', 'initdb', 'pg_ctl', 'psql'],
   ...['chromium', 'nginx', 'redis-server', 'valkey-server', 'kvrocks'],
   ...['redis-server-6', 'redis-server-8', 'redis.conf', 'valkey.conf', 'celery'],
