@@ -78,13 +78,22 @@ export class ImageStore {
     await this.#buildah('commit', '--rm', '--format=docker', base, `docker.io/library/${baseImage}`);
   }
 
-  /** Builds another image from the text of its Dockerfile, and the scripts that it copies. */
-  async derive(name: string, dockerfile: string, scripts: Record<string, string> = {}): Promise<void> {
+  /** Builds another image from the text of its Dockerfile, and the programs that it copies. */
+  async derive(
+    name: string,
+    dockerfile: string,
+    programs: Record<string, string | Uint8Array> = {},
+  ): Promise<void> {
     const context = mkdtempSync(join(this.directory, 'context-'));
     writeFileSync(join(context, 'Dockerfile'), dockerfile);
-    for (const [file, text] of Object.entries(scripts))
-      writeFileSync(join(context, file), text, { mode: 0o755 });
+    for (const [file, content] of Object.entries(programs))
+      writeFileSync(join(context, file), content, { mode: 0o755 });
     await this.#build(name, 'Dockerfile', context);
+  }
+
+  /** Writes an image to an archive, in which it has another name. */
+  async save(image: string, name: string, file: string): Promise<void> {
+    await this.#buildah('push', image, `docker-archive:${file}:${name}`);
   }
 
   async config(image: string): Promise<ImageConfig> {

@@ -34,8 +34,11 @@ export class KubernetesApi {
   readonly port: number;
   readonly token: string;
   readonly #agent = new Agent({ keepAlive: true, rejectUnauthorized: false });
+  readonly #socketPath: string | undefined;
 
-  constructor(port: number, token: string) {
+  /** With `socketPath`, it connects to that Unix socket instead of the port. */
+  constructor(port: number, token: string, socketPath?: string) {
+    this.#socketPath = socketPath;
     this.port = port;
     this.token = token;
   }
@@ -94,6 +97,7 @@ export class KubernetesApi {
     const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
     const sent = request({
       ...{ host: '127.0.0.1', port: this.port, agent: this.#agent, method, path },
+      socketPath: this.#socketPath,
       headers: { Authorization: `Bearer ${this.token}`, 'Content-Type': type },
     });
     const content = body === undefined ? '' : JSON.stringify(body);

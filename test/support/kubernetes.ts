@@ -1,16 +1,25 @@
 /** A Kubernetes control plane without nodes. */
-import { spawn, type ChildProcess } from 'node:child_process';
+import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { ApiProxy } from './api-proxy.ts';
-import { helm } from './helm.ts';
 import { KubernetesApi } from './kubernetes-api.ts';
 import { freePorts } from './ports.ts';
 import { until } from './processes.ts';
 import { programFile } from './programs.ts';
+
+/** A network namespace for the control plane, `kubectl` and Helm. */
+export interface Machine {
+  readonly address: string;
+  /** The command that runs its arguments in the namespace. */
+  readonly launcher: readonly string[];
+}
+
+const HOST: Machine = { address: '127.0.0.1', launcher: [] };
 
 export class Kubernetes {
   /** Direct API access, for callers for which starting `kubectl` is too slow. */
@@ -18,23 +27,31 @@ export class Kubernetes {
   readonly #folder = mkdtempSync(join(tmpdir(), 'kvraft-kubernetes-'));
   readonly #config = join(this.#folder, 'config');
   readonly #children: ChildProcess[] = [];
+  readonly #machine: Machine;
   #proxy: ApiProxy | null = null;
   #logs = '';
 
-  private constructor(port: number) {
-    this.api = new KubernetesApi(port, randomBytes(16).toString('hex'));
+  private constructor(port: number, machine: Machine) {
+    this.#machine = machine;
+    const socket = machine === HOST ? undefined : join(this.#folder, 'api.sock');
+    this.api = new KubernetesApi(port, randomBytes(16).toString('hex'), socket);
+    const forwarder = join(import.meta.dirname, 'socket-forwarder.js');
+    if (socket !== undefined)
+      this.#spawn(process.execPath, [forwarder, socket, machine.address, String(port)]);
   }
 
   /** Starts `kube-apiserver` on the given etcd ports, with additional `options`, and waits until it is ready. */
   static async start(
     etcdPorts: readonly number[],
     options: Readonly<Record<string, string>> = {},
+    machine = HOST,
   ): Promise<Kubernetes> {
     const [port = 0] = await freePorts(1);
-    const kubernetes = new Kubernetes(port);
+    const kubernetes = new Kubernetes(port, machine);
     kubernetes.#run('kube-apiserver', { ...kubernetes.#apiOptions(etcdPorts), ...options });
     await until('the Kubernetes API is ready', () => kubernetes.isReady(), 120_000).catch(
-      (error: unknown) => {
+      async (error: unknown) => {
+        await kubernetes[Symbol.asyncDispose]();
         throw new Error(`${String(error)}\n${kubernetes.#logs}`);
       },
     );
@@ -51,6 +68,11 @@ export class Kubernetes {
   /** The certificate of the API server, followed by that of its CA. */
   get caFile(): string {
     return join(this.#folder, 'certificates', 'apiserver.crt');
+  }
+
+  /** The kubeconfig of an administrator. */
+  get configFile(): string {
+    return this.#config;
   }
 
   async isReady(): Promise<boolean> {
@@ -83,6 +105,10 @@ export class Kubernetes {
     });
   }
 
+  startScheduler(): void {
+    this.#run('kube-scheduler', { kubeconfig: this.#config, 'leader-elect': 'false', 'secure-port': '0' });
+  }
+
   async kubectl(
     ...args: readonly string[]
   ): Promise<{ readonly code: number | null; readonly stdout: string; readonly stderr: string }> {
@@ -103,8 +129,9 @@ export class Kubernetes {
   }
 
   /** Runs a Helm command that must succeed, and returns its output. */
-  helm(...args: readonly string[]): Promise<string> {
-    return helm(args, this.environment);
+  async helm(...args: readonly string[]): Promise<string> {
+    const command = this.#onMachine(programFile('helm'), args);
+    return (await promisify(execFile)(...command, { env: this.environment })).stdout;
   }
 
   /** Applies a manifest as a user would, with all of `kubectl`'s checks. Fails on a warning too. */
@@ -122,9 +149,9 @@ export class Kubernetes {
   }
 
   spawnKubectl(...args: readonly string[]): ChildProcess {
-    return spawn(programFile('kubectl'), [`--kubeconfig=${this.#config}`, ...args], {
+    return spawn(...this.#onMachine(programFile('kubectl'), [`--kubeconfig=${this.#config}`, ...args]), {
       env: { ...process.env, HOME: this.#folder },
-      stdio: ['ignore', 'pipe', 'pipe'],
+      stdio: [args.includes('--stdin') ? 'pipe' : 'ignore', 'pipe', 'pipe'],
     });
   }
 
@@ -149,7 +176,8 @@ export class Kubernetes {
       publicKeyEncoding: { type: 'spki', format: 'pem' },
       privateKeyEncoding: { type: 'pkcs8', format: 'pem' },
     });
-    const server = `https://127.0.0.1:${port}`;
+    const { address } = this.#machine;
+    const server = `https://${address}:${port}`;
     const cluster = { server, 'insecure-skip-tls-verify': true };
     writeFileSync(
       this.#config,
@@ -163,8 +191,8 @@ export class Kubernetes {
     );
     return {
       'etcd-servers': etcdPorts.map((port) => `http://127.0.0.1:${port}`).join(','),
-      'bind-address': '127.0.0.1',
-      'advertise-address': '127.0.0.1',
+      'bind-address': address,
+      'advertise-address': address,
       'secure-port': String(port),
       'cert-dir': join(this.#folder, 'certificates'),
       'token-auth-file': file('tokens', `${token},test,test,"system:masters"\n`),
@@ -178,11 +206,20 @@ export class Kubernetes {
   }
 
   #run(
-    program: 'kube-apiserver' | 'kube-controller-manager',
+    program: 'kube-apiserver' | 'kube-controller-manager' | 'kube-scheduler',
     options: Readonly<Record<string, string>>,
   ): void {
     const args = Object.entries(options).map(([name, value]) => `--${name}=${value}`);
-    const child = spawn(programFile(program), args, { stdio: ['ignore', 'ignore', 'pipe'] });
+    this.#spawn(programFile(program), args);
+  }
+
+  #onMachine(file: string, args: readonly string[]): [file: string, args: string[]] {
+    const [first = file, ...rest] = [...this.#machine.launcher, file, ...args];
+    return [first, rest];
+  }
+
+  #spawn(file: string, args: readonly string[]): void {
+    const child = spawn(...this.#onMachine(file, args), { stdio: ['ignore', 'ignore', 'pipe'] });
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
       this.#logs = (this.#logs + text).slice(-20_000);
     });
