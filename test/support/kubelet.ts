@@ -1,8 +1,9 @@
 /**
  * Stands in for the scheduler, the volume provisioner, DNS and the kubelet, without a container engine. Each
  * pod's command runs as a process, with the arguments, variables and files that its spec and the image give
- * it. Two things differ: mount paths are rewritten to directories of the pod, and each pod binds its own
- * loopback address. Security contexts, resource limits and network policies have no effect.
+ * it. Mount paths are rewritten to directories of the pod, and each pod binds its own loopback address.
+ * Security contexts, resource limits and network policies have no effect, DNS has no cache, and only the
+ * readiness probe runs, until it first succeeds. `kubernetes-cluster.ts` has real nodes, which are slower.
  */
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
@@ -120,7 +121,7 @@ export class Kubelet {
   readonly #images: Readonly<Record<string, string>>;
   readonly #directory = mkdtempSync(join(tmpdir(), 'kvraft-kubelet-'));
   readonly #hostsFile = join(this.#directory, 'hosts.json');
-  readonly #hosts: Record<string, string> = {};
+  readonly #hosts: Record<string, string | undefined> = {};
   /** All pods so far, by UID. */
   readonly #pods = new Map<string, RunningPod>();
   #failure: unknown = null;
@@ -301,9 +302,13 @@ export class Kubelet {
   async #terminate(pod: RunningPod, graceSeconds: number): Promise<void> {
     pod.isDeleted = true;
     if (pod.fault === 'lost') return;
-    const killer = setTimeout(() => pod.process?.kill('SIGKILL'), graceSeconds * 1_000);
+    // A kubelet allows two seconds even after a forced deletion.
+    const killer = setTimeout(() => pod.process?.kill('SIGKILL'), Math.max(graceSeconds, 2) * 1_000);
     await stop(pod, 'SIGTERM');
     clearTimeout(killer);
+    // The pod's name does not resolve until it has a successor.
+    const name = `${pod.metadata.name}.${pod.spec.subdomain}.${pod.metadata.namespace}.svc`;
+    if (this.#hosts[name] === pod.ip) this.#publish(name, undefined);
     const options = { gracePeriodSeconds: 0, preconditions: { uid: pod.metadata.uid } };
     await this.#api.ask('DELETE', pathOf(pod.metadata), options);
   }
@@ -321,7 +326,7 @@ export class Kubelet {
     });
   }
 
-  #publish(name: string, ip: string): void {
+  #publish(name: string, ip: string | undefined): void {
     this.#hosts[name] = ip;
     writeFileSync(`${this.#hostsFile}.new`, JSON.stringify(this.#hosts));
     renameSync(`${this.#hostsFile}.new`, this.#hostsFile);
