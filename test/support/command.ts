@@ -87,3 +87,13 @@ export const commandIn = (surroundings: Surroundings, ...args: string[]): Progra
 /** Runs a `kvraft` command to completion in the given environment. */
 export const kvraftIn = (surroundings: Surroundings, ...args: string[]): Promise<CommandResult> =>
   commandIn(surroundings, ...args).ended();
+
+/** The problems with which servers correctly report that the machine is slow. */
+const OF_SLOW_MACHINE = new Set(['disk-slow', 'server-throttled', 'recent-handover']);
+
+/** Whether the output of `kvraft status` shows a cluster that has no other problem. */
+export const isHealthyStatus = (output: string): boolean =>
+  output.includes('the cluster version is') &&
+  [...output.matchAll(/^(?:critical|warning|notice) \[(.*)\]$/gm)].every(([, code]) =>
+    OF_SLOW_MACHINE.has(code!),
+  );

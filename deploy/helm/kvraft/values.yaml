@@ -45,24 +45,27 @@ redis:
     # The Secret with its password, and the key, which defaults to default.
     secretName: ''
     passwordKey: ''
+    # A Secret with the ca.crt of a rediss:// address.
+    caSecretName: ''
     # Or a volume claim, and the path in it of an RDB file, a data directory of Redis or a backup of kvraft.
     claimName: ''
     path: ''
-    # Options of `kvraft import redis` or `kvraft restore`, such as --skip-unsupported.
+    # Options and variables of `kvraft import redis`, such as --db=0, or of `kvraft restore`, such as --skip-unsupported.
     extraArgs: []
+    extraEnv: []
 
 # The Secret with the key cluster-secret, with which the servers authenticate one another.
 # The default is the name of the objects.
 clusterSecretName: ''
 
-# The volume of each server. Kubernetes does not allow changing these values after the installation.
+# The volume of each server. These values cannot change after the installation.
 storage:
   size: 10Gi
   # Prefer local SSDs. The default is the cluster's default storage class.
   className: ''
   # With replicas: 1, a claim to use instead. Several servers use any existing claims named data-<name>-<number>.
   existingClaim: ''
-  # Uses an emptyDir of that size. A new pod then copies the data from the others, and losing all pods loses the data.
+  # Uses an emptyDir, and requests that size from the node. A new pod then copies the data from the others, and losing all pods loses the data.
   ephemeral: false
 
 # A server needs at least 256Mi of memory. The request is lowered to the limit if it exceeds it.

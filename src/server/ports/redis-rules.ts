@@ -3,6 +3,7 @@
  * a member anyway. Any other user who is allowed to run INFO gets the status and the metrics.
  */
 import { DEFAULT_USER } from '../../api/access-change.ts';
+import type { RedisRequest } from '../../api/redis/request.ts';
 import type { RpcServerAddress } from '../../api/rpc/rpc-handshake.ts';
 import { isLocalAddress } from '../../base/loopback.ts';
 import { KvraftError, ProtectedModeError } from '../../common/errors.ts';
@@ -10,6 +11,7 @@ import { sha256Of } from '../../common/password-hash.ts';
 import type { AccessView } from '../../state/access/access.ts';
 import { NO_PERMISSIONS, type Permissions } from '../../state/access/permissions.ts';
 import { option } from '../../state/redis/arguments.ts';
+import { usesScripts } from '../../state/redis/table.ts';
 import { hasOnlyRedisPort } from '../config/configured-address.ts';
 import { rpcAddress } from '../config/listeners.ts';
 import { needsNoPassword } from '../protocols/redis/acl/logins.ts';
@@ -41,13 +43,11 @@ const APPLYING_MS_MAX = 60_000;
 const changesKeys = (request: AccessRequest): boolean =>
   request.type === 'write' && request.ops.some(({ op }) => op !== 'access');
 
-function commandsOf(request: AccessRequest): string[] {
-  const ops = request.type === 'write' ? request.ops : [];
-  const blocks =
-    request.type === 'redis'
-      ? [request.request]
-      : ops.flatMap((op) => (op.op === 'redis' ? (op.request ?? []) : []));
-  return blocks.flatMap(({ commands }) => commands.map(([name]) => option(name)));
+function blocksOf(request: AccessRequest): RedisRequest[] {
+  if (request.type === 'redis') return [request.request];
+  return request.type === 'write'
+    ? request.ops.flatMap((op) => (op.op === 'redis' ? (op.request ?? []) : []))
+    : [];
 }
 
 const mayRunInfo = (permissions: Permissions): boolean =>
@@ -129,9 +129,11 @@ export class PortRules implements RedisRules {
         ? null
         : denied(user, 'read the status or the metrics, which needs +info');
     if (limit !== null) return limit;
-    const renamed = this.#isRedisLogin(login)
-      ? commandsOf(request).find((name) => this.#isRenamed(user, name))
-      : undefined;
+    const blocks = this.#isRedisLogin(login) ? blocksOf(request) : [];
+    const names = blocks.flatMap(({ commands }) => commands.map(([name]) => option(name)));
+    // The state machine knows only the cluster's names, so a script could call what this server's own file hides.
+    if (blocks.some(usesScripts)) names.push(...(this.#settings.replication.ownRules?.renamed.keys() ?? []));
+    const renamed = names.find((name) => this.#isRenamed(user, name));
     if (renamed !== undefined) return denied(user, `run ${renamed}, which rename-command hides`);
     // Such a server can have outdated data, or be about to give it up.
     const reason = this.#refusal || (changesKeys(request) && this.#lacksReplicas ? NO_REPLICAS.message : '');

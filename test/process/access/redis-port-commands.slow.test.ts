@@ -9,7 +9,7 @@ import { test, type TestContext } from 'node:test';
 import { connect } from 'kvraft/client';
 import { allClientFeatures, encodeHello, RPC_PREAMBLE, RPC_VERSION } from '#dist/api/rpc/rpc-handshake.js';
 import { packFrame } from '#dist/common/frame.js';
-import { commandIn, type CommandResult } from '../../support/command.ts';
+import { commandIn, isHealthyStatus, type CommandResult } from '../../support/command.ts';
 import { Authority } from '../../support/common/tls/authority.ts';
 import { freePorts } from '../../support/ports.ts';
 import { until } from '../../support/processes.ts';
@@ -68,8 +68,9 @@ test('every command works through a Redis port, and a backup outlasts that serve
   const run = async (line: string, member = last) =>
     outputOf(await remotely(addressOf(member), line.split(' ')).ended(PATIENCE_MS));
   const [directory, localDirectory] = [newDirectory(), newDirectory()];
+  assert.ok(isHealthyStatus(await run('status')));
   for (const [line, expected] of [
-    ['status', /3 voters[^]*no problems found/],
+    ['status', /3 voters/],
     ['redis get started', /yes/],
     ['put plain 1', /OK/],
     ['history redis/0/started', /yes/],

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseEnv } from 'node:util';
+import { isHealthyStatus } from '../../support/command.ts';
 import { Compose } from '../../support/compose.ts';
 import { assertNoLoss, underLoad } from '../../support/deployments/load.ts';
 import { COMMAND_MS_MAX, Docker, succeeded } from '../../support/docker.ts';
@@ -192,7 +193,7 @@ async function untilHealthy({ docker }: Site): Promise<void> {
   let status = '';
   const isHealthy = async (): Promise<boolean> => {
     ({ stdout: status } = await docker.container('backup').exec(['kvraft', 'status']));
-    return /3 voters[^]*verified[^]*no problems found/.test(status) || sleep(1_000, false);
+    return (/3 voters[^]*verified/.test(status) && isHealthyStatus(status)) || sleep(1_000, false);
   };
   await until('the cluster is healthy', isHealthy, COMMAND_MS_MAX).catch((cause: unknown) => {
     throw new Error(status, { cause });

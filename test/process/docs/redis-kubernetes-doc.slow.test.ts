@@ -9,6 +9,7 @@ import { pipeline } from 'node:stream';
 import { after, before, describe, test } from 'node:test';
 import { Redis, type RedisOptions } from 'ioredis';
 import { programVersion } from '#dist/common/program-version.js';
+import { isHealthyStatus } from '../../support/command.ts';
 import { Authority } from '../../support/common/tls/authority.ts';
 import { startKvraft } from '../../support/etcd.ts';
 import { chart, valueArguments } from '../../support/helm.ts';
@@ -71,7 +72,7 @@ async function createSite(name: string, secrets: Record<string, Record<string, s
       kubelet.until(`${count} pods in ${name} are healthy`, async () => {
         const pods = namespace.servers;
         if (pods.length !== count || pods.some((pod) => !pod.isReady || replaced.includes(pod))) return false;
-        return (await kubelet.exec(pods[0]!, 'kvraft', 'status')).output.includes('no problems found');
+        return isHealthyStatus((await kubelet.exec(pods[0]!, 'kvraft', 'status')).output);
       }),
     /** Kills these servers at once, and deletes their volumes. */
     async lose(pods: readonly RunningPod[]): Promise<void> {
@@ -128,7 +129,7 @@ describe('docs/redis-kubernetes.md', { skip }, () => {
   test('BullMQ loses no acknowledged job in any step of the page', { skip: withoutBullMq }, async (t) => {
     await using site = await createSite('shop');
     const { namespace, shell, address } = site;
-    const variables = { PASSWORD: "old 'secret' #1", NEW_PASSWORD: 'new sécret' };
+    const variables = { PASSWORD: `old 'secret' "\\x41" #1`, NEW_PASSWORD: 'new sécret' };
     const before = { ...address, password: variables.PASSWORD };
     const now = { ...address, password: variables.NEW_PASSWORD };
     const redis = await RealRedis.start(t, 'redis-server');
@@ -289,6 +290,37 @@ describe('docs/redis-kubernetes.md', { skip }, () => {
     });
   });
 
+  test('a Job that has failed to copy a Redis never replaces later data', async (t) => {
+    await using site = await createSite('late', { redis: { default: 'secret' } });
+    const { namespace, shell } = site;
+    const login = { ...site.address, password: 'secret' };
+    const old = await RealRedis.start(t, 'redis-server');
+    await old.ask('SET', 'origin', 'redis');
+    await old.ask('CONFIG', 'SET', 'requirepass', 'secret');
+    const url = `redis://127.0.0.1:${old.port}`;
+    await site.install({ replicas: 1, redis: { enabled: true, secretName: 'redis', initialData: { url } } });
+    await kubelet.until('the Job lacks the password', () =>
+      loadersIn(namespace).some(({ log }) => /password/.test(log)),
+    );
+    assert.ok(!namespace.server(0).isReady);
+
+    await site.upgrade({ redis: { initialData: { url: '' } } });
+    await shell('kubectl delete pod kvraft-0 --wait=false');
+    await site.healthy(
+      1,
+      namespace.servers.filter(({ isDeleted }) => isDeleted),
+    );
+    assert.equal(await ask(login, 'SET', 'origin', 'kvraft'), 'OK');
+    await shell(
+      `helm get values kvraft --output=yaml | helm template kvraft deploy/helm/kvraft --values - \\
+        --set redis.initialData.url=${url},redis.initialData.secretName=redis --show-only=templates/redis.yaml | kubectl apply --filename -`,
+    );
+    await kubelet.until('the second Job has finished', () =>
+      loadersIn(namespace).some(({ log }) => log.includes('already has its data')),
+    );
+    assert.equal(await ask(login, 'GET', 'origin'), 'kvraft');
+  });
+
   test('a cache without a password or volumes grows, and survives the loss of most pods', async () => {
     await using site = await createSite('cache');
     const { namespace, address } = site;
@@ -300,6 +332,10 @@ describe('docs/redis-kubernetes.md', { skip }, () => {
     assert.deepEqual(await namespace.claims(), []);
     await assert.rejects(site.upgrade({ redis: { initialData: { claimName: 'a' } } }), {
       stderr: /only to a new release/,
+    });
+
+    await assert.rejects(site.upgrade({ storage: { ephemeral: false, existingClaim: 'a' } }), {
+      stderr: /cannot change/,
     });
 
     await site.upgrade({ replicas: 3 });

@@ -81,6 +81,12 @@ describe("the Helm chart's Redis mode", { skip: whyWithout('helm') }, () => {
       [withRedis({ config: { requirepass: 'a' } }), /requirepass: use redis\.secretName/],
       [withRedis({ config: { timeout: '0\nport 1' } }), /redis\/config\/timeout/],
       [withRedis({ users: { ada: '~* >secret' } }), /ada cannot set or remove passwords/],
+      [withRedis({ users: { ada: '~* "nopass"' } }), /ada cannot set or remove passwords/],
+      [withRedis({ initialData: { url: 'redis://:a/b@old' } }), /cannot contain a password/],
+      [withRedis({ initialData: { url, extraArgs: ['--check'] } }), /cannot have --check/],
+      [withRedis({ initialData: { claimName: 'a', extraArgs: ['--yes'] } }), /cannot have --yes/],
+      [withRedis({ initialData: { url }, config: { 'rename-command': ['ACL ""'] } }), /cannot hide ACL/],
+      [withRedis({ config: { 'min-replicas-to-write': 3 } }), /must be below replicas/],
       [withRedis({ users: { default: '~*' } }), /default: this name is reserved/],
       [withRedis({ requirePassword: false }), /secretName has no effect with redis\.requirePassword=false/],
       [withRedis({ initialData: { url, claimName: 'a' } }), /either url or claimName/],
@@ -115,12 +121,13 @@ describe("the Helm chart's Redis mode", { skip: whyWithout('helm') }, () => {
     for (const mode of [{}, { redis }])
       for (const [storage, volume] of [
         [{ existingClaim: 'old' }, { persistentVolumeClaim: { claimName: 'old' } }],
-        [{ ephemeral: true, size: '1Gi' }, { emptyDir: { sizeLimit: '1Gi' } }],
+        [{ ephemeral: true, size: '1Gi' }, { emptyDir: {} }],
       ] as const) {
         const specOf = await render({ ...mode, replicas: 1, storage, backup });
         const { template, volumeClaimTemplates } = specOf('StatefulSet');
         assert.deepEqual(template.spec.volumes.at(-1), { name: 'data', ...volume });
         assert.equal(volumeClaimTemplates, undefined);
+        assert.equal(JSON.stringify(template).includes('"ephemeral-storage":"1Gi"'), 'ephemeral' in storage);
         assert.match(JSON.stringify(specOf('Deployment')), /"claimName":"archive"/);
         assert.throws(() => specOf('PersistentVolumeClaim'));
       }

@@ -4,8 +4,7 @@ set -eu
 
 CONFIG=/etc/kvraft
 PASSWORDS=/etc/kvraft-passwords
-# Exists while an import has copied only some of the keys. A restore needs no such mark, because it locks clients out.
-IMPORT_MARK=.kvraft/initial-import
+COPY=/tmp/copy
 
 fail() {
   echo "$1" >&2
@@ -51,8 +50,6 @@ usage() {
     console.log(isRestoring ? "restoring" : leader.version > 0 ? "used" : "unused");'
 }
 
-import_mark() { kvraft range "$IMPORT_MARK"; }
-
 # Runs a server. Standard input keeps the passwords out of its arguments.
 serve() {
   # `kvraft redis-server` would ignore that data, and start an empty cluster beside it.
@@ -75,29 +72,67 @@ probe() {
   ' "$CONFIG/tls" "$1"
 }
 
-# Succeeds once the cluster has its initial data. Setting the mark makes a cluster `used`, so the order of the checks matters.
 has_initial_data() {
-  [ "$(usage)" = used ] && mark=$(import_mark) && [ -z "$mark" ] && return
-  fail 'waiting for redis.initialData: see the log of its Job; after the loss of all volumes, restore a backup'
+  [ "$(usage)" = used ] ||
+    fail 'waiting for redis.initialData: see the log of its Job; after the loss of all volumes, restore a backup'
 }
 
-# Loads the initial data with `restore <path>` or `import redis <url>`, unless the cluster has had other data.
+# Succeeds if the cluster has a leader, and would lose its quorum without this pod, although it has other voters.
+is_needed() {
+  kvraft status --json | node --eval '
+    const { servers = [] } = JSON.parse(fs.readFileSync(0, "utf8") || "{}");
+    const { voters = [], places = [] } = servers.find((server) => server.up && server.leaderId === server.id) ?? {};
+    const isOwn = (id) => places.find((place) => place.id === id)?.at?.host.startsWith(process.env.POD_NAME + ".");
+    const others = servers.filter(({ id, up, leaderId }) => up && leaderId !== null && voters.includes(id) && !isOwn(id));
+    process.exit(voters.length > 1 && 2 * others.length <= voters.length ? 0 : 1);'
+}
+
+# Delays the stop of a server. The argument is the name of the Service, which is gone after an uninstallation.
+before_stop() {
+  # The server keeps serving until the Service has stopped routing to it.
+  sleep 5 &
+  while is_needed && getent hosts "$1" >/dev/null; do
+    echo 'cannot stop yet: the cluster would lose its quorum; repair or delete the pod that is down' >/proc/1/fd/2
+    sleep 5
+  done
+  wait
+}
+
+# Copies a running Redis to $COPY/dump.rdb, through a server of its own. A failure thus leaves no keys in the cluster.
+copy_redis() (
+  unset KVRAFT_SERVERS KVRAFT_USER KVRAFT_PASSWORD KVRAFT_CA KVRAFT_CERT KVRAFT_KEY
+  rm -rf "$COPY.partial"
+  mkdir "$COPY.partial"
+  cd "$COPY.partial"
+  KVRAFT_MEMORY_BYTES_MAX=256MiB KVRAFT_REPLICAS=0 kvraft redis-server --daemonize yes --pidfile pid --loglevel warning \
+    --port 0 --unixsocket socket --databases 10000 --save ''
+  server=$(cat pid)
+  status=0
+  kvraft import redis "$@" || status=$?
+  kill "$server"
+  while [ -e pid ]; do sleep 1; done
+  [ "$status" = 0 ] || exit "$status"
+  kvraft redis-server --write-back
+  mkdir -p "$COPY"
+  mv dump.rdb "$COPY"
+)
+
+# Loads the initial data from `file <path>` or `redis <url>`. A restore without --yes never replaces keys, and locks clients out.
 load() {
-  mark=
-  until state=$(usage) && { [ "$state" = restoring ] || { mark=$(import_mark) && state=$(usage); }; }; do
+  until state=$(usage); do
     echo 'waiting for the servers' >&2
     sleep 5
   done
-  if [ "$state" = used ] && [ -z "$mark" ]; then
+  source=$1
+  shift
+  if [ "$state" = used ]; then
     echo 'the cluster already has its data' >&2
-  elif [ "$1" = import ]; then
-    kvraft put "$IMPORT_MARK" incomplete >/dev/null
-    kvraft "$@" --existing replace --delete-others
-    kvraft delete "$IMPORT_MARK" >/dev/null
-  elif [ -n "$mark" ]; then
-    kvraft "$@" --yes --keep-in /tmp
+  elif [ "$source" = file ]; then
+    kvraft restore "$@"
   else
-    kvraft "$@"
+    # An interrupted restore resumes with the same file.
+    [ -f "$COPY/dump.rdb" ] || copy_redis "$@"
+    kvraft restore "$COPY/dump.rdb"
   fi
 }
 

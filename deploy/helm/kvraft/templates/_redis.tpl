@@ -70,7 +70,7 @@ port {{ include "kvraft.redis.port" . }}
 {{- end }}
 {{- range $name, $values := .Values.redis.config }}
 {{- if eq $name "skip-unsupported" }}
-{{- if $values }}
+{{- if eq (include "kvraft.redis.value" $values) "yes" }}
 {{ $name }}
 {{- end }}
 {{- else if not (kindIs "invalid" $values) }}
@@ -156,7 +156,7 @@ redis.enabled requires redis.secretName under Argo CD and helm template, where t
 {{- range $name, $acl := $redis.users }}
 {{- if or (has $name (list "default" "kvraft" $key)) (hasSuffix "-previous" $name) }}
 redis.users.{{ $name }}: this name is reserved
-{{- else if regexMatch "(?i)(^|\\s)([\"']?[><#!]|(nopass|resetpass|reset)(\\s|$))" $acl }}
+{{- else if regexMatch "(?i)(^|\\s)[\"']?([><#!]|(nopass|resetpass|reset)[\"']?(\\s|$))" $acl }}
 redis.users.{{ $name }} cannot set or remove passwords: put the password in the Secret, under the key {{ $name }}
 {{- end }}
 {{- end }}
@@ -173,20 +173,32 @@ redis.config.{{ $name }}: {{ $rule.refusal }}
 {{- end }}
 {{- end }}
 
+{{- $hidden := dig "config" "rename-command" list $redis | toJson }}
+{{- if and (regexMatch "(?i)\"(acl|replconf) " $hidden) (or .Values.backup.enabled (include "kvraft.redis.hasInitialData" .)) }}
+redis.config.rename-command cannot hide ACL or REPLCONF, without which the backup and redis.initialData have no administrator
+{{- end }}
+{{- if ge (dig "config" "min-replicas-to-write" 0 $redis | int) (int .Values.replicas) }}
+redis.config.min-replicas-to-write must be below replicas, or no write would succeed
+{{- end }}
+{{- range $data.extraArgs }}
+{{- if regexMatch "^(--check|--follow|--detach|--dry-run|--discard|--yes|-y)$" . }}
+redis.initialData.extraArgs cannot have {{ . }}: the Job loads the data once, and never replaces any
+{{- end }}
+{{- end }}
 {{- if and $data.url $data.claimName }}
 redis.initialData takes either url or claimName
 {{- end }}
-{{- range $name, $needed := dict "path" "claimName" "secretName" "url" "passwordKey" "secretName" }}
+{{- range $name, $needed := dict "path" "claimName" "secretName" "url" "caSecretName" "url" "passwordKey" "secretName" }}
 {{- if and (get $data $name) (not (get $data $needed)) }}
 redis.initialData.{{ $name }} has no effect without redis.initialData.{{ $needed }}
 {{- end }}
 {{- end }}
-{{- if regexMatch "^[^/]*//[^/@:]*:[^/]*@" ($data.url | default "") }}
+{{- if regexMatch "^[^/]*//[^/@:]*:.*@" ($data.url | default "") }}
 redis.initialData.url cannot contain a password: use redis.initialData.secretName
 {{- end }}
 {{- if not (include "kvraft.redis.hasInitialData" .) }}
-{{- if $data.extraArgs }}
-redis.initialData.extraArgs has no effect without url or claimName
+{{- if or $data.extraArgs $data.extraEnv }}
+redis.initialData.extraArgs and extraEnv have no effect without url or claimName
 {{- end }}
 {{- else if .Values.storage.ephemeral }}
 redis.initialData is loaded only once, so it cannot be combined with storage.ephemeral
@@ -218,6 +230,12 @@ the API server still refuses another mode, because the selector of a StatefulSet
 {{- $advice := "install another release, and copy the data to it" }}
 {{- $servers := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- if $servers }}
+{{- $volume := dict }}
+{{- range $servers.spec.template.spec.volumes }}{{ if eq .name "data" }}{{ $volume = . }}{{ end }}{{ end }}
+{{- $storage := list (hasKey $volume "emptyDir") (dig "persistentVolumeClaim" "claimName" "" $volume) }}
+{{- if ne (toJson $storage) (list (.Values.storage.ephemeral | default false) (.Values.storage.existingClaim | default "") | toJson) }}
+storage.ephemeral and storage.existingClaim cannot change, because the servers would start without their data: {{ $advice }}
+{{- end }}
 {{- if ne $isRedis (hasKey $servers.spec.selector.matchLabels "kvraft/mode") }}
 redis.enabled cannot change for the existing StatefulSet {{ $name }}: {{ $advice }}
 {{- else if $isRedis }}

@@ -40,13 +40,17 @@ spec:
     - name: load
       {{- include "kvraft.containerSettings" . | nindent 6 }}
       command: [tini, -g, --, sh, /etc/kvraft-scripts/redis.sh, load]
-      {{- $source := $data.url | empty | ternary (list "restore" (clean (print "/initial-data/" ($data.path | default "")))) (list "import" "redis" $data.url) }}
+      {{- $source := $data.url | empty | ternary (list "file" (clean (print "/initial-data/" ($data.path | default "")))) (list "redis" $data.url) }}
+      {{- if $data.caSecretName }}{{ $source = concat $source (list "--redis-ca" "/etc/kvraft-source/ca.crt") }}{{ end }}
       args: {{ concat $source ($data.extraArgs | default list) | toJson }}
       env:
         {{- include "kvraft.clientEnv" . | nindent 8 }}
         {{- with $data.secretName }}
         - name: KVRAFT_REDIS_PASSWORD
           valueFrom: { secretKeyRef: { name: {{ quote . }}, key: {{ $data.passwordKey | default "default" | quote }} } }
+        {{- end }}
+        {{- with $data.extraEnv }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
       {{- with .Values.backup.resources }}
       resources:
@@ -58,6 +62,9 @@ spec:
         {{- if $data.claimName }}
         - { name: source, mountPath: /initial-data, readOnly: true }
         {{- end }}
+        {{- if $data.caSecretName }}
+        - { name: source-ca, mountPath: /etc/kvraft-source, readOnly: true }
+        {{- end }}
         {{- if .Values.tls.enabled }}
         - { name: tls, mountPath: /etc/kvraft, readOnly: true }
         {{- end }}
@@ -68,6 +75,10 @@ spec:
     {{- with $data.claimName }}
     # Without readOnly here, Kubernetes gives the pod's fsGroup access to the files of Redis's user.
     - { name: source, persistentVolumeClaim: { claimName: {{ quote . }} } }
+    {{- end }}
+    {{- with $data.caSecretName }}
+    - name: source-ca
+      projected: { sources: [{ secret: { name: {{ quote . }}, items: [{ key: ca.crt, path: ca.crt }] } }] }
     {{- end }}
     {{- if .Values.tls.enabled }}
     {{- include "kvraft.clientTlsVolume" . | nindent 4 }}

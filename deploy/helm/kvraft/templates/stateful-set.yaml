@@ -65,8 +65,9 @@ spec:
           args:
             - --replica-announce-ip $(POD_NAME).{{ $name }}-servers.$(POD_NAMESPACE).svc
             - --replicaof {{ $name }}-0.{{ $name }}-servers.$(POD_NAMESPACE).svc {{ include "kvraft.redis.port" . }}
-          # The server keeps serving until its Service has stopped routing to it.
-          lifecycle: { preStop: { exec: { command: [sleep, '5'] } } }
+          lifecycle:
+            preStop:
+              exec: { command: [sh, /etc/kvraft/redis.sh, before_stop, {{ $name }}.{{ .Release.Namespace }}.svc] }
           {{- else }}
           args:
             - pod
@@ -133,7 +134,11 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 5
             terminationGracePeriodSeconds: 30
-          {{- with .Values.resources }}
+          {{- $resources := deepCopy (.Values.resources | default dict) }}
+          {{- if .Values.storage.ephemeral }}
+          {{- $resources = merge $resources (dict "requests" (dict "ephemeral-storage" .Values.storage.size)) }}
+          {{- end }}
+          {{- with $resources }}
           resources:
             {{- include "kvraft.resources" . | nindent 12 }}
           {{- end }}
@@ -197,7 +202,8 @@ spec:
         - { name: tmp, emptyDir: {} }
         {{- end }}
         {{- if .Values.storage.ephemeral }}
-        - { name: data, emptyDir: { sizeLimit: {{ toJson .Values.storage.size }} } }
+        # With a sizeLimit, which the servers cannot see, all pods would be evicted at the same size.
+        - { name: data, emptyDir: {} }
         {{- else if .Values.storage.existingClaim }}
         - { name: data, persistentVolumeClaim: { claimName: {{ quote .Values.storage.existingClaim }} } }
         {{- end }}
