@@ -13,6 +13,11 @@ export const addressText = ({ host, port }: ServerAddress): string =>
 export function parseAddress(given: unknown): ServerAddress {
   const [host, port] = typeof given === 'string' ? splitText(given) : splitObject(given);
   if (host === '' || !Number.isInteger(port) || port < 1 || port > 65_535) {
+    // The text would show the password.
+    if (typeof given === 'string' && given.includes('@'))
+      throw invalid(
+        'a server address cannot contain a user or password: use the options for those, or KVRAFT_USER and KVRAFT_PASSWORD',
+      );
     const text = typeof given === 'string' ? JSON.stringify(given) : String(given);
     const message = `invalid server address ${text}: expected host:port, such as localhost:8000`;
     throw invalid(message);

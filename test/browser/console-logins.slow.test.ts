@@ -10,6 +10,7 @@ import { Authority } from '../support/common/tls/authority.ts';
 import { shiftedClocks } from '../support/faults/clock-control.ts';
 import { freePorts } from '../support/ports.ts';
 import { ProcessCluster, until } from '../support/processes.ts';
+import { launchMember, PASSWORD } from '../support/redis-replicas.ts';
 
 const options = { skip: noBrowser };
 const HOUR_MS = 3_600_000;
@@ -57,6 +58,26 @@ test('a client certificate logs its user in, with only the permissions of that u
   await seen(await pageOf('stranger'), 'Log in to kvraft');
   await assert.rejects(pageOf(null), /ERR_/);
 });
+
+test(
+  'a redis-server asks only for its password, and offers no change that it refuses',
+  options,
+  async (t) => {
+    const [port] = await freePorts(1);
+    process.env['KVRAFT_HTTP_PORT'] = String(port);
+    const member = await launchMember(t, []).finally(() => delete process.env['KVRAFT_HTTP_PORT']);
+    assert.ok(await member.process.ready(), member.process.log);
+    await using browser = await openBrowser();
+    const page = await browser.newPage();
+    await page.goto(`http://127.0.0.1:${port}/`);
+    await page.locator('input[name=password]:focus').fill(PASSWORD);
+    await page.keyboard.press('Enter');
+    await page.locator('.user').getByText('default').waitFor();
+    await page.getByRole('region', { name: 'Servers' }).getByRole('link').click();
+    await page.getByRole('button', { name: 'Remove' }).waitFor();
+    assert.equal(await page.getByRole('button', { name: /Add a server|another machine/ }).count(), 0);
+  },
+);
 
 test('a login ends after 12 hours, and the next one continues the edit', options, async () => {
   const [HttpPort = 0] = await freePorts(1);

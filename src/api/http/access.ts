@@ -19,6 +19,8 @@ export interface Account {
   readonly user: string | null;
   /** True if the cluster requires authentication. */
   readonly asksForUsers: boolean;
+  /** Present at the HTTP port of a `redis-server`. */
+  readonly isRedis?: boolean | undefined;
   /** True if the user is allowed to manage the cluster and its users. */
   readonly manages: boolean;
   readonly rights: readonly Grant[];

@@ -130,7 +130,8 @@ export class InterruptedMerge extends KvraftError {
     const keys = counted(total, 'key');
     const count =
       restored === 0 ? `up to ${keys} still missing` : `at least ${restored} of ${keys} were restored`;
-    const facts = `${cause.message}; ${count}`;
+    // That is true only of the last request.
+    const facts = `${cause.message.replace(': nothing was changed', '')}; ${count}`;
     super(cause.code, `${facts}: run the same command again to restore the rest`, {
       outcome: 'unknown',
       cause,

@@ -50,6 +50,6 @@ function notRestored(names: readonly string[]): string {
   const shown = `${names.slice(0, NAMES_SHOWN_MAX).join(', ')}${names.length > NAMES_SHOWN_MAX ? ', …' : ''}`;
   return (
     `the users and roles of the backup are not restored, because this cluster has its own; it lacks ${counted(names.length, 'user')}: ` +
-    `${shown}. To keep them, restore into a cluster without users and roles, or into one from kvraft init --secure --restore`
+    `${shown}. Create them again, or restore into a cluster without users and roles, or into one from kvraft init --secure --restore`
   );
 }

@@ -1,8 +1,7 @@
 import type { Command } from 'commander';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { MemberChange } from '../../replication/replica/members/changes.ts';
-import { invalid } from '../../common/errors.ts';
-import { hasOnlyRedisPort, serverAt } from '../../server/config/configured-address.ts';
+import { refuseIfSelfManaged } from '../../server/members/plan.ts';
 import { newEndpoints, movedEndpoints, type NamedPorts } from '../../server/members/next-address.ts';
 import type { KnownAddress } from '../../server/status/member-status.ts';
 import type { ServerOptions } from '../connection/servers.ts';
@@ -131,13 +130,7 @@ const change = (
 ): Promise<void> =>
   runChange(options, async (mode) => {
     const checked = (places: readonly KnownAddress[]): MemberChange => {
-      if (
-        kind !== 'transfer' &&
-        places.some(({ id, at }) => at !== null && hasOnlyRedisPort(serverAt(id, at)))
-      )
-        throw invalid(
-          'the servers of this cluster join by themselves: start one with replicaof, or restart one at its new address',
-        );
+      refuseIfSelfManaged(kind, places);
       return changeOf(places);
     };
     return changeMembers(await adminClientOf(options), kind, checked, mode);

@@ -48,7 +48,7 @@ export function locate(
   const root = findRoot(options);
   if (root === null || !isRoot(root))
     throw refused(
-      `${root ?? DEFAULT_DIRECTORY} is not a cluster's directory: use --dir or a context to name the one that kvraft init --secure wrote`,
+      `${root ?? DEFAULT_DIRECTORY} is not a cluster's directory: use --dir or a context to name the one that kvraft init --secure or kvraft adopt wrote. A redis-server has none: declare its users in its configuration`,
     );
   const named = namedContext(options, process.env);
   if (options.dir === undefined) checkContext(root, options);

@@ -21,7 +21,11 @@ const SECRET_ADVICE = 'set KVRAFT_CLUSTER_SECRET_FILE, or the clusterSecretFile 
 const CLOSED =
   /closed (the connection )?(without|during)|socket (hang up|disconnected)|ECONNRESET|was lost|if the server uses TLS/;
 
+const SILENT = /did not (respond|complete the handshake) in time/;
+
 const PROBE_MS_MAX = 5_000;
+/** A frozen server delays the error by this much. */
+const REDIS_PROBE_MS_MAX = 300;
 /** The first byte of a TLS alert record. */
 const TLS_ALERT = 21;
 
@@ -48,12 +52,19 @@ export async function refusalIn(
   if (ofTls !== undefined)
     return `${ofTls.replace(' is unreachable:', ':')}; to choose the TLS files, ${tlsAdvice}`;
   if (failure.includes('cluster secret')) return `${failure}; to choose the secret, ${SECRET_ADVICE}`;
+  if (!usesTls && SILENT.test(failure)) {
+    const [redis] = (
+      await Promise.all(addresses.map(async (each) => ((await isOnlyRedis(each)) ? [each] : [])))
+    ).flat();
+    if (redis !== undefined)
+      return `the server at ${addressText(redis)} speaks only the Redis protocol: name a kvraft redis-server of version 0.7 or later, or a ClientPort`;
+  }
   if (!CLOSED.test(failure)) return null;
   const diagnose = async (address: ServerAddress): Promise<string | null> => {
     const server = `the server at ${addressText(address)}`;
     if (!usesTls) return (await completesTls(address)) ? `${server} requires TLS: ${tlsAdvice}` : null;
     if (await speaksPlaintext(address))
-      return `${server} does not use TLS: remove the TLS files from the options, the environment or the configuration`;
+      return `${server} does not use TLS: remove the TLS files from the options, the environment or the configuration, and rediss:// or https:// from the address`;
     return (await probeTls(address, true)) === 'needs-certificate'
       ? `${server} did not accept the client certificate: ${tlsAdvice}`
       : null;
@@ -63,7 +74,7 @@ export async function refusalIn(
 
 /** Returns an `INVALID_CONFIG` error in place of an `UNREACHABLE` one that is a refusal. Other errors are returned unchanged. */
 export async function explainRefusal(error: unknown, attempt: Attempt): Promise<unknown> {
-  if (!(error instanceof KvraftError && (error.code === 'UNREACHABLE' || error.code === 'PROTOCOL')))
+  if (!(error instanceof KvraftError && ['UNREACHABLE', 'PROTOCOL', 'TIMEOUT'].includes(error.code)))
     return error;
   const refusal = await refusalIn(error.message, attempt);
   return refusal === null ? error : new KvraftError('INVALID_CONFIG', refusal, { cause: error });
@@ -118,11 +129,32 @@ async function speaksPlaintext({ host, port }: ServerAddress): Promise<boolean> 
   return (await import('./peer-probe.ts')).isPeerPort({ host, port, timeoutMs: PROBE_MS_MAX });
 }
 
+/** Redis waits for the end of a line, and then answers with an error. A port with RPC waits for the rest of the hello. */
+function isOnlyRedis({ host, port }: ServerAddress): Promise<boolean> {
+  const socket = connect({ host, port, ...hostOptions });
+  socket.write(Buffer.concat([RPC_PREAMBLE, Buffer.from('\r\n')]));
+  return probe<boolean>(
+    socket,
+    false,
+    (resolve) => {
+      socket.once('data', (reply: Buffer) =>
+        resolve(/^-(ERR unknown|NOAUTH)/.test(reply.toString('latin1'))),
+      );
+    },
+    REDIS_PROBE_MS_MAX,
+  );
+}
+
 /** Resolves with what `listen` reports, or with `fallback` if the socket closes or stays silent. Then closes it. */
-function probe<T>(socket: Socket, fallback: T, listen: (resolve: (result: T) => void) => void): Promise<T> {
+function probe<T>(
+  socket: Socket,
+  fallback: T,
+  listen: (resolve: (result: T) => void) => void,
+  timeoutMs = PROBE_MS_MAX,
+): Promise<T> {
   return new Promise<T>((resolve) => {
     listen(resolve);
-    socket.setTimeout(PROBE_MS_MAX, () => resolve(fallback));
+    socket.setTimeout(timeoutMs, () => resolve(fallback));
     socket.on('error', () => undefined).once('close', () => resolve(fallback));
   }).finally(() => socket.destroy());
 }

@@ -24,7 +24,7 @@ import { visibleObservation, visibleOverview } from '../cluster/overview.ts';
 import type { Integrity } from '../integrity/integrity.ts';
 import { answerJoin, type JoinParts } from '../members/join.ts';
 import type { PeerStatus } from '../members/joiner/standing.ts';
-import { planChange } from '../members/plan.ts';
+import { planChange, refuseIfSelfManaged } from '../members/plan.ts';
 import { compact, readDisks, type CompactionHost } from '../space/compaction.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import { compactFields, usageFields, usageRequestOf } from '../space/requests.ts';
@@ -557,6 +557,8 @@ async function changeMembers(host: AdminHost, change: MemberChange, isTrial: boo
   }
   const { servers } = await diagnostics.overview();
   const { places: addresses, voters } = host.status();
+  // Adoption moves these servers through their peer ports.
+  refuseIfSelfManaged(change.kind, addresses);
   const running = servers.flatMap(({ id, up, isEmptied }) => (up && !isEmptied ? [id] : []));
   const own = host.addressOf(serverId);
   const plan = planChange(change, {

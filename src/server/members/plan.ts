@@ -1,4 +1,5 @@
 import { invalid } from '../../common/errors.ts';
+import { hasOnlyRedisPort, serverAt } from '../config/configured-address.ts';
 import type { KnownAddress } from '../status/member-status.ts';
 import { describeTolerance, describeToleranceWith } from '../status/resilience.ts';
 import { isSameEndpoints, portOf, type ServerEndpoints } from '../../replication/net/server-address.ts';
@@ -34,6 +35,17 @@ export interface ChangePlan {
   readonly change: MemberChange;
   /** The remaining steps after the change, as text. `voters` are the voters left after a removal. */
   readonly done: (voters: readonly number[]) => string;
+}
+
+/** Throws `INVALID_ARGUMENT` for a new address in a cluster of `replicaof`. */
+export function refuseIfSelfManaged(kind: MemberChange['kind'], addresses: readonly KnownAddress[]): void {
+  if (
+    (kind === 'add' || kind === 'move') &&
+    addresses.some(({ id, at }) => at !== null && hasOnlyRedisPort(serverAt(id, at)))
+  )
+    throw invalid(
+      'the servers of this cluster join by themselves: start one with replicaof, or restart one at its new address',
+    );
 }
 
 /** Validates a membership change and describes its effects. Throws `INVALID_ARGUMENT` if the change is impossible. */

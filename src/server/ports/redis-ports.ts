@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import type { Logger } from '../../base/logger.ts';
 import { RPC_PREAMBLE } from '../../api/rpc/rpc-handshake.ts';
 import { isLoopback } from '../../base/loopback.ts';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { KvraftError, messageOf, misconfigured } from '../../common/errors.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { AccessView } from '../../state/access/access.ts';
 import type { RedisSurvey } from '../admin/adoption-requests.ts';
@@ -87,6 +87,10 @@ function surveyOf(settings: RedisSettings, access: AccessView): RedisSurvey {
   };
 }
 
+function nameHttpVariable(error: unknown): never {
+  throw misconfigured(`KVRAFT_HTTP_PORT: ${messageOf(error)}`, error);
+}
+
 const connectionsOf = (listeners: readonly Listener[]): number =>
   listeners.reduce((sum, { connections }) => sum + connections, 0);
 
@@ -148,7 +152,8 @@ export class RedisPorts implements Listener {
     for (const address of bind) {
       if (port !== 0) await this.#bind(address, port, (at) => this.#openRedis(at, null));
       if (tls !== null) await this.#bind(address, tls.port, (at) => this.#openRedis(at, this.#acceptor));
-      if (httpPort !== 0) await this.#bind(address, httpPort, (at) => this.#openHttp(at));
+      if (httpPort !== 0)
+        await this.#bind(address, httpPort, (at) => this.#openHttp(at)).catch(nameHttpVariable);
     }
     if (socket !== null) await this.#openSocket(socket.path, socket.mode);
     if (this.#listeners.length === 0)

@@ -34,7 +34,7 @@ export function blockFault(request: RedisRequest | null, valueBytesMax = Infinit
       return invalid('only commands that read named keys can run at an earlier version');
     if (found !== null || (args === request.commands[0] && isImportCommand(args))) continue;
     const name = JSON.stringify(args[0]?.slice(0, 64) ?? '');
-    const message = `${name} is not a data command: connection and server commands require a RedisPort, and a client such as redis-cli`;
+    const message = `${name} is not a data command: send connection and server commands to a Redis port, with a client such as redis-cli`;
     return invalid(message);
   }
   for (const { key } of namedKeys(request))

@@ -18,6 +18,7 @@ interface OpeningSetup {
   readonly logger: FailureLog;
   readonly tls: Tls | null;
   readonly record: ClusterRecord | null;
+  readonly isRedisOnly?: true;
   readonly users?: readonly { whyClosed?(isAuthenticationOn: boolean): string }[];
 }
 
@@ -64,9 +65,18 @@ export class Opening {
     return this.whyClosed || (this.awaitsRestore ? 'waiting for a restore' : '');
   }
 
-  /** Whether this server refuses to disable authentication. */
+  /** Whether the configuration has initial users, without which the server is closed. */
   get keepsAuthentication(): boolean {
     return this.#setup.config.initialUsersFile !== null;
+  }
+
+  /** Why this server refuses to disable authentication, or empty. */
+  get whyAuthenticationStays(): string {
+    if (this.#setup.isRedisOnly === true)
+      return 'a redis-server has the users of its configuration: to need no password, remove requirepass and the rules of the user default there, and restart it';
+    return this.keepsAuthentication
+      ? 'this server requires authentication: to disable it, first remove initialUsersFile from the configuration of all servers'
+      : '';
   }
 
   get awaitsRestore(): boolean {

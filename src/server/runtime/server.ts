@@ -202,17 +202,17 @@ export class Server implements OpenServer {
     const admission = new Admission({ clock, connectionsMax, memory, onFull, onException });
     this.#audit = config.audit && new AuditLog(config.audit, clock, logger);
     this.#passwords = new PasswordThread(clock, logger);
-    const service = new Service({
+    const service = (this.#service = new Service({
       whyClosed: (protocol) => this.#whyClosedTo(protocol),
       protectedMode: protectedModeOf(setup),
       keepsAuthentication: opening.keepsAuthentication,
+      whyAuthenticationStays: opening.whyAuthenticationStays,
       ...{ logger, serverId, replica, machine, legacyScope, memory, clock },
       audit: this.#audit,
       passwords: this.#passwords,
       passwordProtocol: setup.isRedisOnly && 'redis',
       fileSettings: config.fileSettings,
-    });
-    this.#service = service;
+    }));
     this.#clockCheck = new ClockCheck(clock, replica);
     this.#rpc = new RpcService({
       service,
@@ -458,6 +458,10 @@ export class Server implements OpenServer {
 
   get isSeekingPrimary(): boolean {
     return this.#replication?.awaitedPrimary != null;
+  }
+
+  get replicasExpected(): number | undefined {
+    return this.#replication?.replicasExpected;
   }
 
   get waiting(): string {

@@ -48,7 +48,7 @@ export interface ServiceSetup
       | 'whyClosed'
       | 'protectedMode'
     >,
-    Pick<PolicySetup, 'keepsAuthentication'>,
+    Pick<PolicySetup, 'keepsAuthentication' | 'whyAuthenticationStays'>,
     Pick<SessionlessParts, 'enqueue'> {
   readonly replica: Pick<Replicator<Reply>, 'readBarrier'> &
     ProposerParts['replica'] &
@@ -156,6 +156,7 @@ export class Service {
       auditor: gate.auditor,
       self: this.self,
       keepsAuthentication: setup.keepsAuthentication,
+      whyAuthenticationStays: setup.whyAuthenticationStays,
     });
     const authorizer = new Authorizer(policy, clock, readBarrier);
     this.#authorizer = authorizer;

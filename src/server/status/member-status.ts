@@ -11,6 +11,8 @@ import type { ConnectionUsage } from '../listeners/tls-usage.ts';
 
 /** A server's place in replication. Indexes refer to log entries, and ids are those in the configuration. */
 export interface ReplicationFields {
+  /** KVRAFT_REPLICAS, if a `redis-server` has it. */
+  readonly replicasExpected?: number;
   readonly id: number;
   readonly role: string;
   readonly term: number;

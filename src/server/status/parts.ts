@@ -56,12 +56,13 @@ export interface ServerParts {
   readonly server: {
     readonly waiting: string;
     readonly isSeekingPrimary: boolean;
+    readonly replicasExpected?: number | undefined;
     readonly openPorts: readonly OpenPort[];
   };
   readonly opening: {
     readonly awaitedUsers: string;
     readonly awaitsRestore: boolean;
-    readonly keepsAuthentication: boolean;
+    readonly whyAuthenticationStays: string;
     readonly isSecureCluster: boolean;
     readonly isFirstStart: boolean;
   };

@@ -13,6 +13,7 @@ import { commandIn, isHealthyStatus, type CommandResult } from '../../support/co
 import { Authority } from '../../support/common/tls/authority.ts';
 import { freePorts } from '../../support/ports.ts';
 import { until } from '../../support/processes.ts';
+import { whyWithout } from '../../support/programs.ts';
 import {
   askMember,
   launchMember,
@@ -90,6 +91,12 @@ test('every command works through a Redis port, and a backup outlasts that serve
     [`restore ${directory}/first.kvb --yes`, /restored 2 keys/],
   ] as const)
     assert.match(await run(line), expected, line);
+
+  for (const [line, expected] of [
+    ['auth disable', /remove requirepass/],
+    ['member add 7 other.example', /join by themselves/],
+  ] as const)
+    assert.match((await remotely(addressOf(last), line.split(' ')).ended(PATIENCE_MS)).stderr, expected);
 
   using backup = remotely(addressOf(last), ['backup', '--continuous', directory]);
   using local = commandIn({ cwd: last.service.directory }, 'backup', '--continuous', localDirectory);
@@ -285,6 +292,32 @@ test('a backup with a new password waits until the primary has it, but not with 
   await restart(primary, withNewPassword);
   await until('the backup runs', async () => /snapshot/.test(backup.stdout + backup.stderr), PATIENCE_MS);
 });
+
+test('status --wait waits for all replicas that the primary expects', async (t) => {
+  const [primary] = (await startReplicas(t, 2)) as [Member];
+  process.env['KVRAFT_REPLICAS'] = '2';
+  await restart(primary).finally(() => delete process.env['KVRAFT_REPLICAS']);
+  using status = remotely(addressOf(primary), ['status', '--wait', '3m']);
+  await until('it waits', async () => status.stderr.includes('a replica of KVRAFT_REPLICAS'), PATIENCE_MS);
+  await launchMember(t, replicaFlags(primary.service));
+  assert.match(outputOf(await status.ended(PATIENCE_MS)), /3 voters/);
+});
+
+test(
+  'a wrong address gets its cause, without the password',
+  { skip: whyWithout('redis-server') },
+  async (t) => {
+    const service = await RedisService.create(t);
+    await service.start('redis-server', '--requirepass', PASSWORD);
+    for (const command of [['status'], ['get', 'a']])
+      assert.match(
+        (await remotely(addressOf({ service }), command).ended()).stderr,
+        /only the Redis protocol/,
+      );
+    const { stderr } = await remotely(`redis://:classified@${addressOf({ service })}`, ['status']).ended();
+    assert.deepEqual([stderr.includes('KVRAFT_PASSWORD'), stderr.includes('classified')], [true, false]);
+  },
+);
 
 test('a server that refuses data commands takes no write from another protocol', async (t) => {
   const primary = await withHttp(t, [], { KVRAFT_REPLICAS: '1' });

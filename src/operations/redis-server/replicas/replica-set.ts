@@ -30,6 +30,7 @@ import type { Volume } from '../volume.ts';
 import { KeyRotation } from './key-rotation.ts';
 import { LeadershipReturn } from './leadership-return.ts';
 import { MemberKeys } from './member-keys.ts';
+import { replicaCount } from './replica-config.ts';
 import { ServerRole, type RoleParts } from './role.ts';
 import { SharedConfig } from './shared-config.ts';
 import { askMembers } from './survey.ts';
@@ -60,6 +61,7 @@ export interface ReplicaSetParts
 export class ReplicaSet implements Replication {
   delay: Promise<void> | null;
   readonly replicasMin: number;
+  readonly replicasExpected = replicaCount(process.env) ?? undefined;
   readonly priority: number;
   readonly users = (process.env[REPLICA_USERS_VARIABLE] ?? '').split(/[\s,]+/).filter(Boolean);
   readonly role: ServerRole;

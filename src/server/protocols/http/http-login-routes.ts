@@ -7,6 +7,7 @@ import { flag, list, oneOf, optional, orNull, record, text, type ShapeOf } from 
 const me = record({
   user: orNull(text),
   asksForUsers: flag,
+  isRedis: optional(flag),
   manages: flag,
   rights: list(
     record({

@@ -167,6 +167,7 @@ export class HttpLogins {
     return {
       user: user === '' ? null : user,
       asksForUsers: access.isOn,
+      ...(principal.peer.redisRules && { isRedis: true }),
       manages: permissions === null || permissions.mayAll('manage'),
       rights: permissions === null ? [{ prefix: '', right: 'manage' }] : grantsOf(permissions),
     };

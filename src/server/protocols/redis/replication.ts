@@ -144,6 +144,8 @@ export interface Replication {
   readonly configDelay: Promise<void> | null;
   /** `min-replicas-to-write`. */
   readonly replicasMin: number;
+  /** KVRAFT_REPLICAS. */
+  readonly replicasExpected?: number | undefined;
   /** `replica-priority`. */
   readonly priority: number;
   /** The users who can contact this server, although they are not administrators. */

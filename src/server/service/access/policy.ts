@@ -61,8 +61,10 @@ export interface PolicySetup {
   readonly auditor: Auditor | null;
   /** The server itself, which is exempt from permissions, rate quotas and auditing. */
   readonly self: Principal;
-  /** Refuses to disable authentication, after which the server would be closed. */
+  /** True on the servers of a secure cluster, which can be waiting for a restore. */
   readonly keepsAuthentication?: boolean | undefined;
+  /** If not empty, the error for disabling authentication, after which the server would be closed. */
+  readonly whyAuthenticationStays?: string | undefined;
 }
 
 /** Is refused for the reasons that concern all Redis requests. */
@@ -200,8 +202,9 @@ export class Policy {
       if (command !== null) return new DeniedCommand(principal.user, command, index);
       const missing = this.#missingFor(op, principal, permissions);
       if (missing !== null) return refusalOf(principal.user, missing, index);
-      if (this.#setup.keepsAuthentication === true && switchesTo(false, op))
-        return new KvraftError('INVALID_ARGUMENT', AUTHENTICATION_KEPT);
+      const { whyAuthenticationStays = '' } = this.#setup;
+      if (whyAuthenticationStays !== '' && switchesTo(false, op))
+        return new KvraftError('INVALID_ARGUMENT', whyAuthenticationStays);
       // As in etcd, a user must not add a key that keeps the users of a shared lease from revoking it.
       for (const lease of attachedTo(op)) {
         if (this.#setup.machine.lease(lease)?.owner !== SHARED_OWNER || leases?.has(lease) === true) continue;
@@ -500,9 +503,6 @@ const awaitingRestore = (): KvraftError =>
       retryable: true,
     },
   );
-
-const AUTHENTICATION_KEPT =
-  'this server requires authentication: to disable it, first remove initialUsersFile from the configuration of all servers';
 
 const ADMINISTRATOR_REQUIRED =
   'only an administrator can enable authentication: provide the name and password of one, or a token';

@@ -20,7 +20,7 @@ export interface AccessFields {
 
 export const fields: Fields<AccessFields> = {
   closed: { read: ({ opening }) => opening.awaitedUsers, othersSee: all },
-  keepsAuthentication: { read: ({ opening }) => opening.keepsAuthentication || undefined },
+  keepsAuthentication: { read: ({ opening }) => opening.whyAuthenticationStays !== '' || undefined },
   failedLogins: { read: ({ service }) => service.gate.refusals.logins.repeated, othersSee: () => [] },
   isFirstStart: {
     read: ({ opening }) => (opening.isSecureCluster ? opening.isFirstStart : undefined),

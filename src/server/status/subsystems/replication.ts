@@ -72,6 +72,7 @@ export const fields: Fields<ReplicationFields> = {
     othersSee: all,
   },
   refusal: { read: (_, current) => current.refusal, othersSee: all },
+  replicasExpected: { read: ({ server }) => server.replicasExpected, othersSee: all },
   waiting: {
     read: ({ server, machine }, current) =>
       server.waiting ||

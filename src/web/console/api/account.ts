@@ -25,7 +25,7 @@ export async function readAccount(): Promise<void> {
     // No view is shown without an account, so the first request must eventually succeed.
     if (error.status !== 401 && account.value === null) setTimeout(() => void readAccount(), RETRY_MS);
     if (error.status === 401 && logins === before)
-      account.value = { user: null, asksForUsers: true, manages: false, rights: [] };
+      account.value = { ...account.value, user: null, asksForUsers: true, manages: false, rights: [] };
   }
 }
 

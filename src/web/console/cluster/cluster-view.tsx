@@ -121,7 +121,7 @@ export function ClusterView() {
               : sentence(state.bears)}
           </p>
         </div>
-        {account.value?.manages === true && (
+        {account.value?.manages === true && account.value.isRedis !== true && (
           <Button
             icon="add"
             disabled={isOld || isLeaderless.value}
@@ -236,12 +236,14 @@ function ServerDetails({ server, leaderId, onChangeRequest }: ServerDetailsProps
               Make leader
             </Button>
           )}
-          <Button
-            disabled={isLeaderless.value}
-            onClick={() => onChangeRequest({ change: 'move', server: id })}
-          >
-            {server.up ? 'Move to another machine' : 'Replace with another machine'}
-          </Button>
+          {account.value.isRedis !== true && (
+            <Button
+              disabled={isLeaderless.value}
+              onClick={() => onChangeRequest({ change: 'move', server: id })}
+            >
+              {server.up ? 'Move to another machine' : 'Replace with another machine'}
+            </Button>
+          )}
           <Button
             disabled={isLeaderless.value}
             onClick={() => onChangeRequest({ change: 'remove', server: id })}

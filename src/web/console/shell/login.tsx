@@ -3,7 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import type { Credentials } from '../../../api/wire/credentials.ts';
 import { trimName, trimWord } from '../../../common/input/words.ts';
 import { Button, Field, Mark, Notice } from '../../ui/index.ts';
-import { logIn, readAccount } from '../api/account.ts';
+import { account, logIn, readAccount } from '../api/account.ts';
 import { ApiError, textOfError } from '../api/request.ts';
 import { whileVisible } from './visible.ts';
 
@@ -13,40 +13,63 @@ const ACCOUNT_POLL_MS = 5_000;
 export function Login() {
   // Another tab may log in, or an administrator may disable authentication.
   useEffect(() => whileVisible(ACCOUNT_POLL_MS, readAccount), []);
+  const isRedis = account.value?.isRedis === true;
+  const byToken = (
+    <LoginForm
+      verb="Use token"
+      refusal="This token is incorrect, expired or revoked."
+      credentialsOf={(field) => ({ token: trimWord(field('token')) })}
+    >
+      <Field
+        label="Token"
+        name="token"
+        type="password"
+        placeholder="kvraft_…"
+        required
+        autofocus={!isRedis}
+        hint={
+          !isRedis && (
+            <>
+              <code>kvraft init --secure</code> writes the administrator’s token to{' '}
+              <code>clients/admin/token</code>.
+            </>
+          )
+        }
+      />
+    </LoginForm>
+  );
+  const byPassword = (
+    <LoginForm
+      verb="Log in"
+      refusal="Incorrect user name or password."
+      credentialsOf={(field) => ({ user: trimName(field('user')), password: field('password') })}
+    >
+      <Field
+        label="User"
+        name="user"
+        defaultValue={isRedis ? 'default' : ''}
+        required
+        autocomplete="username"
+        autocapitalize="none"
+      />
+      <Field
+        label="Password"
+        name="password"
+        type="password"
+        autofocus={isRedis}
+        required
+        autocomplete="current-password"
+      />
+    </LoginForm>
+  );
   return (
     <main class="login">
       <div>
         <Mark size={40} />
         <h1>Log in to kvraft</h1>
-        <LoginForm
-          verb="Use token"
-          refusal="This token is incorrect, expired or revoked."
-          credentialsOf={(field) => ({ token: trimWord(field('token')) })}
-        >
-          <Field
-            label="Token"
-            name="token"
-            type="password"
-            placeholder="kvraft_…"
-            required
-            autofocus
-            hint={
-              <>
-                <code>kvraft init --secure</code> writes the administrator’s token to{' '}
-                <code>clients/admin/token</code>.
-              </>
-            }
-          />
-        </LoginForm>
+        {isRedis ? byPassword : byToken}
         <p class="login-or quiet">or</p>
-        <LoginForm
-          verb="Log in"
-          refusal="Incorrect user name or password."
-          credentialsOf={(field) => ({ user: trimName(field('user')), password: field('password') })}
-        >
-          <Field label="User" name="user" required autocomplete="username" autocapitalize="none" />
-          <Field label="Password" name="password" type="password" required autocomplete="current-password" />
-        </LoginForm>
+        {isRedis ? byToken : byPassword}
       </div>
     </main>
   );
