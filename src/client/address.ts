@@ -18,6 +18,8 @@ export function parseAddress(given: unknown): ServerAddress {
       throw invalid(
         'a server address cannot contain a user or password: use the options for those, or KVRAFT_USER and KVRAFT_PASSWORD',
       );
+    if (typeof given === 'string' && /^rediss?:.*\/\d+$/.test(given))
+      throw invalid('a server address cannot select a database: remove it, and use --db where it applies');
     const text = typeof given === 'string' ? JSON.stringify(given) : String(given);
     const message = `invalid server address ${text}: expected host:port, such as localhost:8000`;
     throw invalid(message);

@@ -10,6 +10,14 @@ export const configOption = (): Option =>
     .default(impliedConfig(process.env) ?? DEFAULT_CONFIG)
     .env('KVRAFT_CONFIG');
 
+/** Refuses `--servers` with the reason, in a command that works on the files of one server. */
+export const noServersOption = (): Option =>
+  new Option('-s, --servers <host:port,…>').hideHelp().argParser(() => {
+    throw new InvalidArgumentError(
+      "This command changes one server's files: run it in that server's directory or container, without --servers.",
+    );
+  });
+
 /** Adds the options that tell a command how to reach the cluster. */
 export const addClusterOptions = (command: Command): Command =>
   command

@@ -9,7 +9,7 @@ import { localServer } from '../../operations/install/installation.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { joinedConfig } from '../../operations/serve/join.ts';
 import { DEFAULT_CONFIG } from '../../operations/config/layout.ts';
-import { configOption, parseServerId } from '../program/options.ts';
+import { configOption, noServersOption, parseServerId } from '../program/options.ts';
 import { ownId } from '../../operations/config/own-id.ts';
 import type { BackupOptions } from '../../operations/recover/backup-check.ts';
 import { skipFatalRequests } from '../../operations/recover/skip-entry.ts';
@@ -43,6 +43,7 @@ export function registerRecover(program: Command): void {
     )
     .argument('[id]', 'ID of the surviving server (default: as for kvraft server)', parseServerId)
     .addOption(configOption())
+    .addOption(noServersOption())
     .option(
       '--skip-entry',
       'continue without the request that crashes the servers, and rebuild the other members',

@@ -9,7 +9,7 @@ import { readConfig } from '../../server/config/config.ts';
 import { openClusterKeys } from '../../server/security/cluster-secret.ts';
 import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
-import { configOption } from '../program/options.ts';
+import { configOption, noServersOption } from '../program/options.ts';
 import { confirm } from '../terminal/confirm.ts';
 
 interface SettleOptions extends ChangeOptions {
@@ -26,7 +26,7 @@ const hiddenCommand = (program: Command, name: string): Command =>
       2: 'invalid usage or configuration, or refused; nothing was changed',
       4: 'the server does not respond',
     }),
-  );
+  ).addOption(noServersOption());
 
 /** The peer port of the `redis-server` in this directory or container. */
 async function ownServer(

@@ -95,6 +95,8 @@ test('every command works through a Redis port, and a backup outlasts that serve
   for (const [line, expected] of [
     ['auth disable', /remove requirepass/],
     ['member add 7 other.example', /join by themselves/],
+    ['recover', /in that server's directory or container/],
+    ['settle', /in that server's directory or container/],
   ] as const)
     assert.match((await remotely(addressOf(last), line.split(' ')).ended(PATIENCE_MS)).stderr, expected);
 
@@ -316,6 +318,7 @@ test(
       );
     const { stderr } = await remotely(`redis://:classified@${addressOf({ service })}`, ['status']).ended();
     assert.deepEqual([stderr.includes('KVRAFT_PASSWORD'), stderr.includes('classified')], [true, false]);
+    assert.match((await remotely(`redis://${addressOf({ service })}/1`, ['status']).ended()).stderr, /--db/);
   },
 );
 

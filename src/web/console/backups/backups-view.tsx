@@ -72,6 +72,9 @@ function Restore() {
       />
       <p>After the loss of all servers, start them with empty disks, and run:</p>
       <Command text={`kvraft restore ${shellWord(location ?? 'monday.kvb')}`} />
+      <p class="quiet">
+        For an encrypted backup, add <code>--identity</code> with the file of its key.
+      </p>
     </div>
   );
 }
