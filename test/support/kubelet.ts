@@ -2,8 +2,8 @@
  * Stands in for the scheduler, the volume provisioner, DNS and the kubelet, without a container engine. Each
  * pod's command runs as a process, with the arguments, variables and files that its spec and the image give
  * it. Mount paths are rewritten to directories of the pod, and each pod binds its own loopback address.
- * Security contexts, resource limits and network policies have no effect, DNS has no cache, and only the
- * readiness probe runs, until it first succeeds. `kubernetes-cluster.ts` has real nodes, which are slower.
+ * Security contexts, resource limits and network policies have no effect, DNS has no cache, and all probes
+ * stop once a pod is ready. `kubernetes-cluster.ts` has real nodes, which are slower.
  */
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
