@@ -243,7 +243,7 @@ export class ReplicaSet implements Replication {
       void poll(isDone, { delayMs, clock, signal: this.#ended.signal, ref: false }).catch(() => undefined);
     this.#source.start();
     this.#source.contacts.onFellow = ({ host, port, isPrimary }, settings) => {
-      if (isPrimary) this.#shared.compareWith(settings);
+      if (isPrimary) this.#source.contacts.hasOtherSettings = this.#shared.differsFrom(settings);
       if (isPrimary) this.#rotation.notePrimary(settings);
       void this.#rotation.catchUpWith({ host, port }, settings);
     };

@@ -100,18 +100,20 @@ export class SharedConfig {
     if (this.#parts.role.isPrimary) this.#noteRules(true);
   }
 
-  /** Takes note of the member at the `replicaof` address. */
-  compareWith(other: SettingsReport): void {
+  /** Takes note of the member at the `replicaof` address, and returns whether it is a primary with other settings. */
+  differsFrom(other: SettingsReport): boolean {
     const { config, logger } = this.#parts.member.parts;
-    if (!other.isPrimary || config.primary === null) return;
+    if (!other.isPrimary || config.primary === null) return false;
     this.#compareRules([other]);
     const names = differences(this.report, other);
-    if (names.length === 0) return logger.applied('replicated settings');
     const limit = this.ownRules === null ? '' : ', and this server allows its clients only what both allow';
-    logger.ignoring(
-      'replicated settings',
-      `${names.join(', ')} of this server differ from those of ${addressText(config.primary)}, whose configuration applies to the whole cluster${limit}: give all servers the same`,
-    );
+    if (names.length === 0) logger.applied('replicated settings');
+    else
+      logger.ignoring(
+        'replicated settings',
+        `${names.join(', ')} of this server differ from those of ${addressText(config.primary)}, whose configuration applies to the whole cluster${limit}: give all servers the same`,
+      );
+    return names.length > 0;
   }
 
   /** `configure` gives the cluster this server's users and settings. Returns true when there is nothing more to do in this run. */

@@ -11,7 +11,7 @@ import type { Description, Introduction } from './messages.ts';
 
 /** The old address of a container drops all packets, so another attempt begins after this time. It also paces those that are not urgent. */
 const OVERLAP_MS = 1_000;
-/** While no member is missing, a contact that is refused is repeated this seldom, as during a change of `masterauth`. */
+/** While no member is missing, a contact that is refused or finds other settings is repeated this seldom. */
 const CONFIRM_EVERY_MS = 10_000;
 /** By then, the cluster has recorded every new address. */
 const SUGGESTED_MS = 10_000;
@@ -34,6 +34,8 @@ export class Contacts {
   onDenied: (reason: string) => void = () => undefined;
   /** Whether a server at the `replicaof` address has confirmed this server's cluster since the start. */
   isConfirmed = false;
+  /** While this is set, the primary is asked again: it can get the same settings without ever being missed. */
+  hasOtherSettings = false;
   /** Members that are at other addresses than this server has recorded. */
   learned: readonly ServerAt[];
   /** Receives the settings of each member that has responded. */
@@ -78,7 +80,8 @@ export class Contacts {
       if (nowMs < dueMs && (!isUrgent || dueMs - nowMs <= OVERLAP_MS)) continue;
       this.#dueMs.set(key, nowMs + OVERLAP_MS);
       void this.#attempt(target).then((isRefused) => {
-        if (isUrgent || isRefused) this.#dueMs.set(key, isUrgent ? 0 : this.#nowMs + CONFIRM_EVERY_MS);
+        if (isUrgent || isRefused || this.hasOtherSettings)
+          this.#dueMs.set(key, isUrgent ? 0 : this.#nowMs + CONFIRM_EVERY_MS);
       });
     }
     return targets.length > 0;
@@ -132,7 +135,8 @@ export class Contacts {
     if (primary === null) return others;
     const met = record.met?.address === addressText(primary) ? record.met.serverId : undefined;
     const expected = named.find(isPrimary)?.expected ?? met;
-    const isSettled = this.isConfirmed && own.hasChangedFiles !== true && expected !== undefined;
+    const isSettled =
+      this.isConfirmed && !this.hasOtherSettings && own.hasChangedFiles !== true && expected !== undefined;
     return isSettled && (expected === own.serverId || !isMissing(own, expected))
       ? others
       : [{ expected, isPrimary: true, ...primary }, ...others];
