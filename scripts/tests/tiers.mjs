@@ -42,6 +42,7 @@ const NEEDS_MACHINE = [
   'dist/test/process/docs/aging.slow.test.js',
   'dist/test/process/docs/kubernetes-doc.slow.test.js',
   'dist/test/process/docs/redis-kubernetes-doc.slow.test.js',
+  'dist/test/process/docs/redis-kubernetes-nodes.slow.test.js',
   'dist/test/process/packaging/kubernetes-nodes.slow.test.js',
   'dist/test/process/packaging/kubernetes.slow.test.js',
   'dist/test/third-party/redis/replication-operations.slow.test.js',

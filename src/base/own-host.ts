@@ -23,3 +23,6 @@ export async function ownAddressTowards(host: string, port: number): Promise<str
     socket.close();
   }
 }
+
+/** Whether this process runs in one of kvraft's container images. */
+export const isInImage = (): boolean => process.env['KVRAFT_IMAGE_CONFIG'] !== undefined;

@@ -3,8 +3,10 @@
  * nodes. The nodes have local volumes. Nothing enforces network policies.
  */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createServer, type AddressInfo } from 'node:net';
 import { delimiter, join } from 'node:path';
 import { Program } from './command.ts';
 import { imageNode, ImageStore } from './image.ts';
@@ -16,7 +18,7 @@ import { until } from './processes.ts';
 import { programFile, whyWithout } from './programs.ts';
 import { root } from './root.ts';
 
-const CONTROL_PLANE = '10.0.0.1';
+export const CONTROL_PLANE = '10.0.0.1';
 const SERVICE_SUBNET = '10.96.0.0/16';
 const ETCD_PORT = 2379;
 const VOLUMES_PER_NODE = 8;
@@ -38,6 +40,9 @@ cluster.local {
   }
 }`;
 
+/** Receives sockets from its parent, and joins each to a new connection. */
+const RELAY = `process.on('message', (target, socket) => stream.pipeline(socket, net.connect(target), socket, () => {}))`;
+
 export const whyNoCluster = (): string | false =>
   whyNoNamespaces() ||
   skipWithout(imageNode) ||
@@ -55,6 +60,7 @@ export class KubernetesCluster {
   readonly #images: string[] = [];
   /** The nodes that have not been lost, by name. */
   readonly #nodes = new Map<string, KubernetesNode>();
+  readonly #relays = new DisposableStack();
   #nodesCreated = 0;
   #kubernetes: Kubernetes | null = null;
 
@@ -116,15 +122,36 @@ export class KubernetesCluster {
     await node.powerOff();
   }
 
+  /** Starts a program on the machine of the control plane. */
+  spawn(command: readonly string[], env: Readonly<Record<string, string>> = {}): Program {
+    const [runtime = '', first = '', ...rest] = [...this.#launcher(CONTROL_PLANE), ...command];
+    const program = new Program(first, rest, { runtime, cwd: this.directory, env });
+    this.#programs.push(program);
+    return program;
+  }
+
   /** Runs a script with `kubectl`, `helm` and the checkout's `deploy` directory. It must succeed. Returns its output. */
   async shell(script = '', variables: Readonly<Record<string, string>> = {}): Promise<string> {
     assert.notEqual(script, '');
     const PATH = [join(this.#directory, 'bin'), process.env['PATH']].join(delimiter);
     const env = { ...this.kubernetes.environment, PATH, ...variables };
-    const program = this.#spawn(['bash', '-e', '-o', 'pipefail', '-c', script], env);
+    const program = this.spawn(['bash', '-e', '-o', 'pipefail', '-c', script], env);
     const { code, stdout, stderr } = await program.ended(2 * TIMEOUT_MS);
     assert.equal(code, 0, `${script}\n${stdout}${stderr}`);
     return stdout;
+  }
+
+  /** Returns a local address whose connections the first node makes to a Service, a pod or a machine. */
+  async forward(host: string, port: number): Promise<{ host: string; port: number }> {
+    const [node] = this.#nodes.values();
+    const [launcher = '', ...args] = this.#launcher(node!.address);
+    const relay = spawn(launcher, [...args, process.execPath, '--eval', RELAY], {
+      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+    });
+    const server = createServer({ pauseOnConnect: true }, (socket) => relay.send({ host, port }, socket));
+    this.#relays.defer(() => void relay.kill());
+    await once(server.listen(0, '127.0.0.1').unref(), 'listening');
+    return { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
   }
 
   /** Like `until`, but shows the state of the pods if it fails. */
@@ -143,6 +170,7 @@ export class KubernetesCluster {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#relays.dispose();
     await Promise.all([...this.#nodes.values()].map((node) => node.powerOff()));
     await this.#kubernetes?.[Symbol.asyncDispose]();
     for (const program of this.#programs) await program.ended(0);
@@ -174,7 +202,7 @@ export class KubernetesCluster {
     symlinkSync(join(root, 'deploy'), join(this.directory, 'deploy'));
 
     this.#network.add(CONTROL_PLANE);
-    this.#spawn([programFile('etcd'), `--data-dir=${join(this.#directory, 'etcd')}`, '--unsafe-no-fsync']);
+    this.spawn([programFile('etcd'), `--data-dir=${join(this.#directory, 'etcd')}`, '--unsafe-no-fsync']);
     const options = {
       'service-cluster-ip-range': SERVICE_SUBNET,
       'disable-admission-plugins': '',
@@ -188,7 +216,7 @@ export class KubernetesCluster {
     });
     kubernetes.startScheduler();
     writeFileSync(join(this.#directory, 'Corefile'), corefile(kubernetes.configFile));
-    this.#spawn([programFile('coredns'), '-conf', join(this.#directory, 'Corefile')]);
+    this.spawn([programFile('coredns'), '-conf', join(this.#directory, 'Corefile')]);
     await kubernetes.api.call('POST', '/apis/storage.k8s.io/v1/storageclasses', {
       metadata: { name: 'local', annotations: { 'storageclass.kubernetes.io/is-default-class': 'true' } },
       provisioner: 'kubernetes.io/no-provisioner',
@@ -217,13 +245,5 @@ export class KubernetesCluster {
 
   #route(machine: string, subnet: string, gateway: string): void {
     execFileSync('ip', this.#network.on(machine, ['ip', 'route', 'add', subnet, 'via', gateway]));
-  }
-
-  /** Starts a program on the machine of the control plane. */
-  #spawn(command: readonly string[], env: Readonly<Record<string, string>> = {}): Program {
-    const [runtime = '', first = '', ...rest] = [...this.#launcher(CONTROL_PLANE), ...command];
-    const program = new Program(first, rest, { runtime, cwd: this.directory, env });
-    this.#programs.push(program);
-    return program;
   }
 }

@@ -1,7 +1,8 @@
 /** Random Redis data, and a comparison that shares no code with the commands that copy it. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import type { TestContext } from 'node:test';
-import { Redis } from 'ioredis';
+import { Redis, type RedisOptions } from 'ioredis';
 import { createPrng } from '#dist/base/prng.js';
 import { kvraft, type CommandResult } from './command.ts';
 import { freePorts } from './ports.ts';
@@ -21,6 +22,13 @@ export function redisClient(t: TestContext, port: number): Redis {
   const redis = new Redis({ host: '127.0.0.1', port }).on('error', () => undefined);
   t.after(() => redis.disconnect());
   return redis;
+}
+
+/** Runs one command on a connection of its own. Rejects with the reason if it cannot log in. */
+export async function askOnce(options: RedisOptions, command: string, ...args: string[]): Promise<unknown> {
+  const client = new Redis({ ...options, retryStrategy: () => null, sentinelRetryStrategy: () => null });
+  const failure = once(client, 'error').then(([error]) => Promise.reject(error as Error));
+  return Promise.race([failure, client.call(command, ...args)]).finally(() => client.disconnect());
 }
 
 /** Starts one server with all protocols, which stops when the test ends. */

@@ -2,7 +2,7 @@ import { hostname } from 'node:os';
 import type { BackupNote } from '../../api/backup-notes.ts';
 import { parseReply, type RpcLogPage, type RpcSnapshot } from '../../api/rpc/rpc-replies.ts';
 import { isLoopback } from '../../base/loopback.ts';
-import { ownAddressTowards } from '../../base/own-host.ts';
+import { isInImage, ownAddressTowards } from '../../base/own-host.ts';
 import { BackupReader } from '../../client/backup-reader.ts';
 import type { Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
@@ -27,7 +27,7 @@ export interface Feed extends AsyncDisposable {
   report(progress: ArchiveProgress): Promise<void>;
   note(note: BackupNote): Promise<void>;
   descent(nowMs: number): Promise<Descent>;
-  /** The address of this machine in the cluster's network, or null if the whole cluster runs on it. */
+  /** The address of this machine in the cluster's network, or null if the whole cluster runs on it, or if it is a container without SSH. */
   ownHost(): Promise<string | null>;
 }
 
@@ -88,7 +88,7 @@ export class ClusterFeed implements Feed {
 
   async ownHost(): Promise<string | null> {
     const [member] = KvClient.partsOf(this.#context.client).core.servers.members;
-    if (member === undefined || isLoopback(member.host)) return null;
+    if (member === undefined || isLoopback(member.host) || isInImage()) return null;
     const address = await ownAddressTowards(member.host, member.port).catch(hostname);
     // Debian resolves a machine's own name to a loopback address.
     return isLoopback(address) ? member.host : address;

@@ -75,6 +75,6 @@ export async function findOwnBackup(
   const local = await localDirectoryOf(location);
   if (local !== null || isUrl(location)) return local ?? location;
   throw invalid(
-    `the continuous backup is in ${location}, which this user cannot read on this machine: specify ssh://<host>${location}`,
+    `the continuous backup is in ${location}, which this user cannot read on this machine: run the command where the backup runs, or specify ssh://<host>${location}`,
   );
 }

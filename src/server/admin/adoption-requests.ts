@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { DEFAULT_USER, isBase64, isTokenId, type Grants } from '../../api/access-change.ts';
+import { isInImage } from '../../base/own-host.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
 import { ADMIN, type AccessView } from '../../state/access/access.ts';
 import { migrating } from '../../state/frozen/refusal.ts';
@@ -137,7 +138,7 @@ function surveyOwn({
       (!gate.access.isOn || gate.legacy.hasAnonymous) && { hasOnlyLocalClients: true }),
     tls: tls && { ...tls, caText: readFileSync(tls.ca, 'utf8') },
     isManaged: initialUsersFile !== null && tls !== null,
-    isInContainer: process.env['KVRAFT_IMAGE_CONFIG'] !== undefined,
+    isInContainer: isInImage(),
     redis: redisSurvey(),
   };
 }

@@ -1,4 +1,4 @@
-/** Runs docs/redis-kubernetes.md on a real control plane, whose pods run as processes (see `kubelet.ts`). */
+/** The variants of docs/redis-kubernetes.md, on a real control plane whose pods run as processes (see `kubelet.ts`). */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { after, before, describe, test } from 'node:test';
-import { Redis, type RedisOptions } from 'ioredis';
+import type { RedisOptions } from 'ioredis';
 import { programVersion } from '#dist/common/program-version.js';
 import { isHealthyStatus } from '../../support/command.ts';
 import { Authority } from '../../support/common/tls/authority.ts';
@@ -19,13 +19,13 @@ import { Kubernetes } from '../../support/kubernetes.ts';
 import { chartControllers, Namespace } from '../../support/namespace.ts';
 import { freePorts } from '../../support/ports.ts';
 import { whyWithout } from '../../support/programs.ts';
-import { QueueApplication, withoutBullMq } from '../../support/queue-application.ts';
 import { RealRedis } from '../../support/real-redis.ts';
+import { askOnce as ask } from '../../support/redis-data.ts';
 import { root } from '../../support/root.ts';
 
 const skip = whyWithout('kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm', 'redis-server');
 const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
-const images = { [`kvraft:${programVersion}`]: root, [`registry.example/kvraft:${programVersion}`]: root };
+const images = { [`kvraft:${programVersion}`]: root };
 const disposables: AsyncDisposable[] = [];
 let kubernetes: Kubernetes;
 let kubelet: Kubelet;
@@ -62,7 +62,7 @@ async function createSite(name: string, secrets: Record<string, Record<string, s
   const address = { host: '127.0.0.1', port: (service.address() as AddressInfo).port };
 
   return {
-    ...{ namespace, directory, shell, address, port, http },
+    ...{ namespace, directory, shell, address },
     install: (more: object): Promise<string> =>
       shell(`helm install kvraft deploy/helm/kvraft '${valueArguments(more).join("' '")}'`),
     upgrade: (more: object): Promise<string> =>
@@ -94,13 +94,6 @@ async function createSite(name: string, secrets: Record<string, Record<string, s
   };
 }
 
-/** Runs one command on a connection of its own. Rejects with the reason if it cannot log in. */
-async function ask(options: RedisOptions, command: string, ...args: string[]): Promise<unknown> {
-  const client = new Redis({ ...options, retryStrategy: () => null, sentinelRetryStrategy: () => null });
-  const failure = once(client, 'error').then(([error]) => Promise.reject(error as Error));
-  return Promise.race([failure, client.call(command, ...args)]).finally(() => client.disconnect());
-}
-
 /** Waits until a probe has found that the servers lack their data, and checks that the Service has no endpoints. */
 async function assertClosed(namespace: Namespace, replaced: readonly RunningPod[] = []): Promise<void> {
   await kubelet.until('the new pods wait for their data', () => {
@@ -124,92 +117,6 @@ describe('docs/redis-kubernetes.md', { skip }, () => {
   after(async () => {
     for (const each of disposables.toReversed()) await each[Symbol.asyncDispose]();
     rmSync(folder, { recursive: true });
-  });
-
-  test('BullMQ loses no acknowledged job in any step of the page', { skip: withoutBullMq }, async (t) => {
-    await using site = await createSite('shop');
-    const { namespace, shell, address } = site;
-    const variables = { PASSWORD: `old 'secret' "\\x41" #1`, NEW_PASSWORD: 'new sécret' };
-    const before = { ...address, password: variables.PASSWORD };
-    const now = { ...address, password: variables.NEW_PASSWORD };
-    const redis = await RealRedis.start(t, 'redis-server');
-    await redis.ask('SET', 'origin', 'redis');
-    await redis.ask('CONFIG', 'SET', 'requirepass', variables.PASSWORD);
-    await using application = new QueueApplication({ ...before, port: redis.port }, { intervalMs: 200 });
-    await application.progress('on Redis');
-    await application.stop();
-
-    const values = blocks('Install', 'yaml')[0]!.replace('old-redis:6379', `127.0.0.1:${redis.port}`);
-    writeFileSync(join(site.directory, 'redis.yaml'), values);
-    assert.doesNotMatch(await shell(blocks('Install')[0], variables), /WARNING/);
-    assert.equal(await ask(before, 'GETSET', 'origin', 'kvraft'), 'redis');
-    assert.deepEqual(await ask(before, 'CONFIG', 'GET', 'maxmemory'), ['maxmemory', String(2 ** 30)]);
-    await assert.rejects(ask(address, 'GET', 'origin'), /NOAUTH/);
-    const natMap = (key: string): typeof address => {
-      const pod = namespace.servers.find(({ metadata }) =>
-        key.startsWith(`${metadata.name}.kvraft-servers.shop.svc:`),
-      );
-      return pod === undefined ? address : { host: pod.ip, port: site.port };
-    };
-    const viaSentinel = { sentinels: [address], name: 'mymaster', password: variables.PASSWORD, natMap };
-    assert.equal(await ask(viaSentinel, 'INCR', 'visits'), 1);
-    for (const { process } of namespace.servers)
-      assert.doesNotMatch(readFileSync(`/proc/${process?.pid}/cmdline`, 'utf8'), /secret/);
-    application.start(before);
-    await application.progress('on kvraft');
-    await site.healthy(3);
-
-    const first = namespace.server(0);
-    await kubelet.break(first, 'crashed');
-    await shell(blocks('Replace a lost node or volume')[0]);
-    await application.progress('without the first server');
-    await site.healthy(3, [first]);
-    assert.equal(
-      await ask({ ...before, host: namespace.server(0).ip, port: site.port }, 'GET', 'origin'),
-      'kvraft',
-    );
-
-    const [addPassword, removePassword] = blocks('Change the password');
-    await shell(addPassword, variables);
-    await application.progress('with both passwords');
-    await application.stop();
-    application.start(now);
-    await shell(removePassword, variables);
-    await application.progress('with the new password');
-    await site.healthy(3);
-    await assert.rejects(ask(before, 'GET', 'origin'), /WRONGPASS/);
-
-    await application.stop();
-    await ask(now, 'FLUSHALL');
-    await shell(blocks('Undo a flush')[0]);
-    application.start(now);
-    await application.progress('after the undo');
-
-    // The second to restore lies within a pause of the application, so that the expected jobs are known exactly.
-    await application.stop();
-    const expected = new Set(application.acknowledged);
-    const secondMs = Math.ceil(Date.now() / 1_000 + 0.5) * 1_000;
-    await kubelet.until('that second is over', () => Date.now() > secondMs + 500);
-    application.start(now);
-    await application.progress('after that second');
-    await kubelet.until('that second is restorable', async () => {
-      const list = await shell('kubectl exec deployment/kvraft-backup -- kvraft backup list --json /backups');
-      const { periods } = JSON.parse(list) as { periods: { until: string }[] };
-      return periods.some(({ until }) => Date.parse(until) > secondMs);
-    });
-    await application.stop();
-    const lost = namespace.servers;
-    await site.lose(lost);
-    await assertClosed(namespace, lost);
-    const TIME = new Date(secondMs).toISOString().replace('.000', '');
-    await shell(blocks('Restore a point in time')[0], { TIME });
-    for (const jobs of [application.acknowledged, application.processed])
-      for (const id of jobs) if (!expected.has(id)) jobs.delete(id);
-    application.start(now);
-    await application.progress('after the restore');
-    await application.drain();
-    assert.equal(await ask(now, 'GET', 'origin'), 'kvraft');
-    await site.healthy(3, lost);
   });
 
   test('a release with TLS and generated passwords is closed until it has a dump, and loads it once', async (t) => {
