@@ -31,6 +31,9 @@ export interface Row {
 
 type Apply = NonNullable<Row['apply']>;
 
+/** The text of a directive that needs no explanation. The manual lists only its name. */
+export const AS_IN_REDIS = 'as in Redis';
+
 const translated = (names: string, text: string, apply: Apply): Row => ({
   names,
   action: 'translated',
@@ -103,23 +106,19 @@ const CONNECTIONS_MAX = 1_000_000;
 const CONNECTIONS_MIN = 4;
 
 const network: readonly Row[] = [
-  translated(
-    'port',
-    'the port without TLS, or none if 0',
-    (settings, value) => (settings.port = integer(value, 0, PORT_MAX)),
-  ),
-  translated('bind', 'the addresses of both ports', (settings, value, { values }) => {
+  translated('port', AS_IN_REDIS, (settings, value) => (settings.port = integer(value, 0, PORT_MAX))),
+  translated('bind', AS_IN_REDIS, (settings, value, { values }) => {
     settings.bind = values.length > 1 ? values : (splitLine(value) ?? refuse('unbalanced quotes'));
     // Node.js would take an empty address for all of them.
     if (settings.bind.some((address) => /^(-?$|--)/.test(address))) refuse('expected addresses');
   }),
   translated(
     'protected-mode',
-    'without a password, only local clients are accepted; the default is `yes`, also in the image, unless `KVRAFT_PROTECTED_MODE` is `false`',
+    'the default is `yes`, also in the image, unless `KVRAFT_PROTECTED_MODE` is `false`',
     (settings, value) => (settings.isProtected = isYes(value)),
   ),
-  translated('unixsocket', 'a Unix socket', ({ socket }, value) => (socket.path = decodeUtf8(value))),
-  translated('unixsocketperm', "the socket's permissions", ({ socket }, value) => {
+  translated('unixsocket', AS_IN_REDIS, ({ socket }, value) => (socket.path = decodeUtf8(value))),
+  translated('unixsocketperm', AS_IN_REDIS, ({ socket }, value) => {
     socket.mode = /^0*[0-7]{1,3}$/.test(value)
       ? Number.parseInt(value, 8)
       : refuse('expected an octal mode, such as 770');
@@ -130,7 +129,7 @@ const network: readonly Row[] = [
   }),
   translated(
     'timeout',
-    'closes idle connections',
+    AS_IN_REDIS,
     (settings, value) => (settings.idleSecondsMax = integer(value, 0, SETTINGS.redisIdleMsMax.max / 1_000)),
   ),
   translated(
@@ -144,13 +143,13 @@ const network: readonly Row[] = [
   ),
   numeric(
     'tcp-keepalive',
-    'the idle time before a keep-alive probe; the default is 60',
+    'the default is 60',
     [0, KEEP_ALIVE_SECONDS_MAX],
     ({ tcp }, seconds) => (tcp.keepAliveMs = 1_000 * seconds),
   ),
   numeric(
     'tcp-backlog',
-    'the length of the queue of new connections, which is at least 1,024',
+    'the minimum is 1,024',
     [0, BACKLOG_MAX],
     ({ tcp }, length) => (tcp.backlog = length),
   ),
@@ -161,18 +160,14 @@ const network: readonly Row[] = [
 ];
 
 const tls: readonly Row[] = [
-  translated('tls-port', 'the port with TLS', ({ tls }, value) => (tls.port = integer(value, 0, PORT_MAX))),
+  translated('tls-port', AS_IN_REDIS, ({ tls }, value) => (tls.port = integer(value, 0, PORT_MAX))),
   translated(
     'tls-cert-file',
-    'the certificate, which is reloaded when it changes; CONFIG SET can name other TLS files until a restart',
+    'the file is reloaded when it changes, and CONFIG SET can name other TLS files',
     ({ tls }, value) => (tls.cert = decodeUtf8(value)),
   ),
-  translated('tls-key-file', "the certificate's key", ({ tls }, value) => (tls.key = decodeUtf8(value))),
-  translated(
-    'tls-ca-cert-file',
-    "the CA of the clients' certificates",
-    ({ tls }, value) => (tls.ca = decodeUtf8(value)),
-  ),
+  translated('tls-key-file', AS_IN_REDIS, ({ tls }, value) => (tls.key = decodeUtf8(value))),
+  translated('tls-ca-cert-file', AS_IN_REDIS, ({ tls }, value) => (tls.ca = decodeUtf8(value))),
   translated(
     'tls-auth-clients',
     'with `yes`, the default, clients need a certificate as well as the password',
@@ -201,34 +196,30 @@ const tls: readonly Row[] = [
   refused('tls-ciphers tls-ciphersuites', /^$/, 'set `NODE_OPTIONS=--tls-cipher-list=<ciphers>` instead'),
   translated(
     'tls-prefer-server-ciphers tls-session-* tls-dh-params-file tls-auto-reload-interval',
-    'kvraft is always strict: it chooses the cipher and the key exchange itself, and resumes no sessions',
+    'kvraft chooses the cipher and the key exchange itself, and resumes no sessions',
     () => undefined,
   ),
 ];
 
 const access: readonly Row[] = [
-  translated(
-    'requirepass',
-    'the password of the user `default`',
-    (settings, value) => (settings.password = password(value)),
-  ),
+  translated('requirepass', AS_IN_REDIS, (settings, value) => (settings.password = password(value))),
   translated('user', 'a [user](#users)', ({ users }, _value, directive) => users.push(directive)),
   translated(
     'aclfile',
     'a file of [users](#users)',
     (settings, value) => (settings.aclFile = decodeUtf8(value)),
   ),
-  translated('acl-pubsub-default', 'whether those users start with all channels', (settings, value) => {
+  translated('acl-pubsub-default', AS_IN_REDIS, (settings, value) => {
     settings.grantsChannels = oneOf(value, ['allchannels', 'resetchannels']) === 'allchannels';
   }),
   translated(
     'rename-command',
-    '[renames](#renamed-commands) the command for all those users, or with `""` denies it',
+    '[renames or denies](#renamed-commands) a command',
     (settings, value, { values }) => renameCommand(settings, value, values[1] ?? ''),
   ),
   translated(
     'enable-debug-command enable-module-command enable-protected-configs enable-debug-assert',
-    'kvraft is always strict: it has no DEBUG, no modules, and no CONFIG SET of paths',
+    'kvraft has no DEBUG, no modules, and no CONFIG SET of paths',
     (_settings, value) => oneOf(value, ['no', 'yes', 'local']),
   ),
   translated(
@@ -239,32 +230,20 @@ const access: readonly Row[] = [
 ];
 
 const data: readonly Row[] = [
-  translated('include', 'reads other files, with wildcards', () => undefined),
-  translated(
-    'dir',
-    "the directory of Redis's files and of `kvraft/`",
-    (_settings, value) => value === '' && refuse('expected a directory'),
-  ),
-  translated(
-    'dbfilename',
-    'the snapshot to load and to save',
-    ({ files }, value) => (files.snapshot = fileName(value)),
-  ),
+  translated('include', AS_IN_REDIS, () => undefined),
+  translated('dir', AS_IN_REDIS, (_settings, value) => value === '' && refuse('expected a directory')),
+  translated('dbfilename', AS_IN_REDIS, ({ files }, value) => (files.snapshot = fileName(value))),
   translated(
     'appendonly',
     'whether to load an append-only file, and to write one with each snapshot',
     ({ files }, value) => (files.isAppendOnly = isYes(value)),
   ),
-  translated(
-    'save',
-    'when to [save a snapshot](#snapshots); with `""` and no append-only file, [turns the history off](#without-persistence)',
-    (settings, _value, directive) => {
-      const rules = parseSaveRules(directive.values.flatMap((value) => splitLine(value) ?? value));
-      const earlier = settings.saveRules === DEFAULT_SAVE_RULES ? [] : settings.saveRules;
-      if (rules === null) ignoreValue(settings, directive, 'expected pairs of seconds and changes');
-      else settings.saveRules = rules.length === 0 ? [] : [...earlier, ...rules];
-    },
-  ),
+  translated('save', 'when to [save a snapshot](#snapshots)', (settings, _value, directive) => {
+    const rules = parseSaveRules(directive.values.flatMap((value) => splitLine(value) ?? value));
+    const earlier = settings.saveRules === DEFAULT_SAVE_RULES ? [] : settings.saveRules;
+    if (rules === null) ignoreValue(settings, directive, 'expected pairs of seconds and changes');
+    else settings.saveRules = rules.length === 0 ? [] : [...earlier, ...rules];
+  }),
   translated(
     'shutdown-on-sigterm shutdown-on-sigint',
     'with `save` or `nosave`, whether that signal saves a snapshot',
@@ -274,16 +253,8 @@ const data: readonly Row[] = [
       savesAtStop[name.replace('shutdown-on-', '').toUpperCase()] = mode;
     },
   ),
-  translated(
-    'appendfilename',
-    'the name of that file',
-    ({ files }, value) => (files.appendFile = fileName(value)),
-  ),
-  translated(
-    'appenddirname',
-    'its directory',
-    ({ files }, value) => (files.appendDirectory = fileName(value)),
-  ),
+  translated('appendfilename', AS_IN_REDIS, ({ files }, value) => (files.appendFile = fileName(value))),
+  translated('appenddirname', AS_IN_REDIS, ({ files }, value) => (files.appendDirectory = fileName(value))),
   translated(
     'maxmemory maxmemory-policy',
     'the [quota](quotas.md#caches) on all Redis keys, which applies after the first load',
@@ -292,12 +263,12 @@ const data: readonly Row[] = [
       settings.maxmemory = typeof limit === 'string' ? refuse(limit) : { ...settings.maxmemory, ...limit };
     },
   ),
-  translated('notify-keyspace-events', 'as with CONFIG SET', (settings, value) => {
+  translated('notify-keyspace-events', AS_IN_REDIS, (settings, value) => {
     settings.events = normalizeEvents(value) ?? refuse('expected letters from Ag$lshzxeKEtmdn');
   }),
   translated(
     'slowlog-log-slower-than slowlog-max-len latency-monitor-threshold',
-    'as with CONFIG SET',
+    AS_IN_REDIS,
     ({ slowLog }, value, { name }) => {
       slowLog[name] = integer(value, slowLogMin(name));
     },
@@ -305,14 +276,14 @@ const data: readonly Row[] = [
   ...Object.entries(SLOW_LOG_ALIASES).map(([alias, name]) =>
     numeric(
       alias,
-      `the same as \`${name}\``,
+      AS_IN_REDIS,
       [slowLogMin(name), Number.MAX_SAFE_INTEGER],
       ({ slowLog }, amount) => (slowLog[name] = amount),
     ),
   ),
   numeric(
     'tracking-table-max-keys',
-    'as with CONFIG SET',
+    AS_IN_REDIS,
     [0, SETTINGS.redisTrackedKeysMax.max],
     (settings, count) => (settings.trackedKeysMax = count),
   ),
@@ -351,27 +322,23 @@ export const REPLICATION_ROWS: readonly Row[] = [
   ),
   translated(
     'masterauth primaryauth',
-    'the password for that server',
+    AS_IN_REDIS,
     ({ replication }, value) => (replication.password = decodeUtf8(value)),
   ),
   translated(
     'masteruser primaryuser',
-    'the user, who must be an [administrator](redis-replicas.md#passwords-and-tls)',
+    'must be an [administrator](redis-replicas.md#passwords-and-tls)',
     ({ replication }, value) => (replication.user = decodeUtf8(value)),
   ),
-  translated(
-    'tls-replication',
-    'the servers connect to the TLS ports of each other',
-    replicationSwitch('usesTls'),
-  ),
+  translated('tls-replication', AS_IN_REDIS, replicationSwitch('usesTls')),
   translated(
     'tls-client-cert-file',
-    'the certificate for those connections',
+    AS_IN_REDIS,
     ({ replication }, value) => (replication.cert = decodeUtf8(value)),
   ),
   translated(
     'tls-client-key-file',
-    'its key',
+    AS_IN_REDIS,
     ({ replication }, value) => (replication.key = decodeUtf8(value)),
   ),
   {
@@ -384,12 +351,12 @@ export const REPLICATION_ROWS: readonly Row[] = [
   },
   translated(
     'replica-announce-ip slave-announce-ip',
-    'the host at which servers and clients reach this one',
+    AS_IN_REDIS,
     ({ replication }, value) => (replication.announcedHost = value),
   ),
   numeric(
     'replica-announce-port slave-announce-port',
-    'likewise the port',
+    AS_IN_REDIS,
     [0, PORT_MAX],
     ({ replication }, amount) => (replication.announcedPort = amount),
   ),
@@ -409,27 +376,23 @@ export const REPLICATION_ROWS: readonly Row[] = [
     '0 turns that off; other values are equal, because a write waits for a majority',
     ({ replication }, value) => (replication.checksLag = !/^0+$/.test(value)),
   ),
-  translated(
-    'replica-announced',
-    'with `no`, [Sentinels](redis-replicas.md#sentinels) do not list the server as a replica',
-    replicationSwitch('isAnnounced'),
-  ),
+  translated('replica-announced', AS_IN_REDIS, replicationSwitch('isAnnounced')),
 ];
 
 const operation: readonly Row[] = [
-  translated('loglevel', 'the level of the log', (settings, value) => {
+  translated('loglevel', AS_IN_REDIS, (settings, value) => {
     settings.logLevel = LOG_LEVELS[oneOf(value, ['debug', 'verbose', 'notice', 'warning', 'nothing'])];
   }),
-  translated('logfile', 'a file that gets the log, as well as standard error', (settings, value) => {
-    settings.logFile = /^\/(dev\/(std(out|err)|fd\/[12])|proc\/(self|1)\/fd\/[12])$/.test(value)
-      ? ''
-      : decodeUtf8(value);
-  }),
   translated(
-    'pidfile',
-    'a file with the id of the process',
-    (settings, value) => (settings.pidFile = decodeUtf8(value)),
+    'logfile',
+    'gets the JSON lines of the log, as standard error does; rotating it needs no signal',
+    (settings, value) => {
+      settings.logFile = /^\/(dev\/(std(out|err)|fd\/[12])|proc\/(self|1)\/fd\/[12])$/.test(value)
+        ? ''
+        : decodeUtf8(value);
+    },
   ),
+  translated('pidfile', AS_IN_REDIS, (settings, value) => (settings.pidFile = decodeUtf8(value))),
   warned('syslog-enabled', /^no$/i, 'kvraft logs to standard error, and to `logfile`'),
   warned('oom-score-adj', /^no$/i, 'set it for the process instead, as with `OOMScoreAdjust` in systemd'),
   warned('availability-zone', /^$/, 'kvraft reports no zone to clients'),
@@ -453,7 +416,7 @@ const operation: readonly Row[] = [
   ),
   translated(
     'daemonize',
-    'as a flag, [runs the server in the background](#the-process)',
+    'works only as a flag, because packages set it in their files; a Sentinel also obeys it there',
     (settings, value, directive) => {
       // Packages set it in their files, and units that run earlier versions with those files expect the foreground.
       const isOn = isYes(value);
@@ -500,7 +463,7 @@ const own: readonly Row[] = [
   ),
   translated(
     'rdb-version',
-    'the format that it writes: 9 for Redis 6, 10 for 7.0, or 11',
+    'the format that it writes',
     ({ rdb }, value) => (rdb.rdbVersion = oneOf(value, WRITTEN_VERSIONS)),
   ),
   translated(

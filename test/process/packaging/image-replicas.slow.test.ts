@@ -1,6 +1,9 @@
 /**
- * Runs deployments with replicas on Redis or Valkey, and then on the image `kvraft-redis`. In the soak, this prints the table of
- * docs/redis-replicas.md#faults, which also gives the command.
+ * Runs deployments with replicas on Redis or Valkey, and then on the image `kvraft-redis`. In the soak, this prints a table of the
+ * writes and jobs that each loses under each fault, and of the longest time for which a client had no write acknowledged. To get it, run
+ * this as root, after `npm run setup`:
+ *
+ *     KVRAFT_TEST_SOAK=1 node --test --test-reporter=spec --test-name-pattern=faults dist/test/process/packaging/image-replicas.slow.test.js
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -233,7 +236,7 @@ test("containers return in the opposite order, with one another's addresses", { 
 
 type Behavior = 'continues' | 'hangs' | 'fails' | 'exits';
 
-/** The rows of docs/redis-replicas.md#clients: a client, its options, and what it does if its server is killed or frozen. */
+/** The clients of docs/redis-replicas.md#clients: a client, its options, and what it does if its server is killed or frozen. */
 const CLIENTS: [keyof typeof clientPrograms, object, killed: Behavior, frozen: Behavior][] = [
   ['ioredis', { listens: false }, 'continues', 'hangs'],
   ['ioredis', { socketTimeout: 2_000 }, 'continues', 'continues'],

@@ -1,4 +1,4 @@
-/** The faults of docs/redis-replicas.md#faults. Each gets the current primary, and ends with all containers running. */
+/** The faults under which Redis and kvraft are compared. Each gets the current primary, and ends with all containers running. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Deployment } from './deployment.ts';
 import type { Service } from './shapes.ts';

@@ -67,7 +67,7 @@ async function checkIncident(incident: Incident, focus: Focus): Promise<void> {
   assert.ok(events.has(incident.name), incident.name);
 }
 
-/** The deployments of docs/redis-replicas.md#faults. */
+/** The deployments of test/support/deployments/shapes.ts. */
 const DEPLOYMENTS: Record<string, Focus> = {
   'the Compose file': { hasSign: true, hasCount: true },
   'three Sentinels': { hasNames: true, hasSign: true, sentinels: 3 },
