@@ -1,4 +1,4 @@
-/** Adopts the other starting points of docs/from-redis.md under a real systemd, each with the commands that `kvraft adopt` prints. */
+/** Adopts each of docs/redis-migration.md#other-starting-points under a real systemd, with the commands that `kvraft adopt` prints. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Problem } from '#dist/api/http/problems.js';

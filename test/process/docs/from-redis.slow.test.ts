@@ -1,6 +1,7 @@
 /**
- * Follows docs/from-redis.md under a real systemd, on one data set, while BullMQ and a session writer run. Each command that changes
- * something is killed once, and repeated. The cluster then undergoes all procedures of the manual.
+ * Follows docs/redis-server.md#systemd and docs/redis-migration.md#adopt-a-running-server under a real systemd, on one data set, while
+ * BullMQ and a session writer run. Each command that changes something is killed once, and repeated. The cluster then undergoes all
+ * procedures of the manual.
  */
 import assert from 'node:assert/strict';
 import { symlinkSync, writeFileSync } from 'node:fs';
@@ -14,18 +15,35 @@ import { withoutBullMq } from '../../support/queue-application.ts';
 import { AgingCluster, BACKUP_HOST } from '../../support/site/aging-cluster.ts';
 import { age, AUDIT_LOG, IDS, seed, type Procedure } from '../../support/site/aging.ts';
 import { startDebianRedis, whyNoDebianRedis } from '../../support/site/debian-redis.ts';
+import { procedure } from '../../support/site/manual.ts';
 import { Site, whyNoSite } from '../../support/site/site.ts';
 
 const skip = whyNoSite() || withoutBullMq || whyNoDebianRedis();
-const PAGE = 'docs/from-redis.md';
 const RECOVERY = 'docs/recovery.md';
 const WAIT_MS = 120_000;
 const PASSWORD = 'the-old-password';
 
-const [swap = [], cluster3 = [], finish = [], replacement = [], [preview = ''] = []] = blocks('sh', PAGE).map(
-  (block) => block.trim().split('\n'),
-);
-const [withSentinels = '', withTls = ''] = blocks('js', PAGE);
+const linesOf = (wanted: RegExp): string[] => procedure(wanted).trim().split('\n');
+
+const swap = linesOf(/^sudo kvraft install --redis\n/).map((line) => `ssh 10.0.0.10 ${line}`);
+const cluster3 = linesOf(/^kvraft adopt 10/);
+const finish = linesOf(/^kvraft adopt --finish\n/);
+const replacement = [
+  'kvraft member replace 0 10.0.0.13',
+  'tar -cC kvraft-cluster/server-0 . | ssh 10.0.0.13 sudo kvraft install -',
+  'kvraft status --wait 1h',
+];
+const preview = 'kvraft undo --flush --dry-run';
+
+const withSentinels = `const password = '${PASSWORD}';
+const connection = {
+  name: 'kvraft',
+  sentinels: ['10.0.0.10', '10.0.0.11', '10.0.0.12'].map((host) => ({ host, port: 6379 })),
+  ...{ password, sentinelPassword: password },
+  failoverDetector: true,
+  sentinelCommandTimeout: 1000,
+};`;
+const [withTls = ''] = blocks('js', 'docs/redis-migration.md');
 
 /** Kills the command in its other arguments once that has printed as many lines as the first says. Fails if it has printed fewer. */
 const INTERRUPT = `lines=$1; shift; log=$(mktemp); exec 3<&0
@@ -91,7 +109,7 @@ const JOURNEY: Readonly<Record<string, Procedure>> = {
     await cluster.backupRestores();
   },
   async 'survive the loss of a server with the old password'(cluster) {
-    await cluster.restartApplication(`process.env.REDIS_PASSWORD = '${PASSWORD}';\n${withSentinels}`);
+    await cluster.restartApplication(withSentinels);
     await cluster.jobsAreDone();
     await cluster.server(0).run('systemctl kill --signal=KILL kvraft; systemctl stop kvraft');
     await nothingIsLost(cluster);

@@ -11,7 +11,7 @@ import { root } from '../../support/root.ts';
 import { printedSteps, procedure, section } from '../../support/site/manual.ts';
 import { Site, whyNoSite } from '../../support/site/site.ts';
 
-const application = `${blocks('js', 'docs/from-redis.md').at(-1)}
+const application = `${blocks('js', 'docs/redis-migration.md').at(-1)}
   import { Queue } from 'bullmq';
   const queue = new Queue('mail', { connection });
   await queue.add('welcome', { to: 'ada@example.com' });
