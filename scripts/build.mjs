@@ -172,7 +172,6 @@ export function build() {
     modified(join(import.meta.dirname, 'client-package.mjs')),
     modified(join(import.meta.dirname, 'commonjs.mjs')),
     modified(join(root, 'docs', 'client.md')),
-    modified(join(root, 'docs', 'bull-board.md')),
     modified(join(import.meta.dirname, 'lab-page.mjs')),
     modified(join(import.meta.dirname, 'layers-plugin.mjs')),
     modified(join(import.meta.dirname, 'package-files.mjs')),

@@ -72,7 +72,7 @@ const uses = {
     'api/access-edits.ts',
     'api/http/rules.ts',
     'api/session-keys.ts',
-    '../docs/bull-board.md',
+    '../examples/bull-board/README.md',
   ],
   'web/lab': ['api', 'state', ...replication('raft', 'net', 'replica'), 'verification/sim'],
   'web/lab/page': ['web/ui', 'web/lab', 'verification/sim/manual/'],

@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
-import recipe from '../../../../docs/bull-board.md';
+import recipe from '../../../../examples/bull-board/README.md';
 import { countText } from '../../ui/figures.ts';
 import { can } from '../api/permissions.ts';
 import { readRedis } from '../api/redis.ts';
