@@ -13,10 +13,10 @@ interface Row {
   readonly remark: string;
 }
 
-/** The rows of the method table in docs/etcd-reference.md, by method name. */
+/** The rows of the method table in docs/internals/etcd-methods.md, by method name. */
 const documented = new Map<string, Row>(
   [
-    ...readFileSync(join(root, 'docs', 'etcd-reference.md'), 'utf8').matchAll(
+    ...readFileSync(join(root, 'docs', 'internals', 'etcd-methods.md'), 'utf8').matchAll(
       /^\| `(\w+\.\w+)` +\|([^|]*)\|([^|]*)\|$/gm,
     ),
   ].map(([, name = '', options = '', remark = '']) => [
@@ -25,7 +25,7 @@ const documented = new Map<string, Row>(
   ]),
 );
 
-test('docs/etcd-reference.md lists every API method with its options, and marks the unsupported ones', () => {
+test('docs/internals/etcd-methods.md lists every API method with its options, and marks the unsupported ones', () => {
   const answers = etcdAnswers(backendOf(openStore())) as Readonly<Record<string, object | undefined>>;
   const names: string[] = [];
   for (const [service, methods] of Object.entries(services)) {
