@@ -14,7 +14,7 @@ import { ProcessCluster } from '../../support/processes.ts';
 
 /** The "Users" section of a documentation page. */
 function aboutUsers(name: string): string {
-  const [, text] = /^## Users\n([^]*?)^## /m.exec(readDocument(name)) ?? [];
+  const [, text] = /\n## Users\n([^]*?)(?:\n## |$)/.exec(readDocument(name)) ?? [];
   assert.ok(text !== undefined, name);
   return text;
 }
@@ -43,12 +43,13 @@ test('authentication works on every port as its documentation shows', async () =
 
   assert.deepEqual(await watched(), [200, 200, 200, 401, 401]);
   await runCommands(blocksOf(aboutUsers('http.md'), 'text'), [HttpPort], { TOKEN: token });
-  for (const [page, port] of [
-    ['text-protocol.md', ClientPort],
-    ['memcached-protocol.md', MemcachedPort],
+  const exchanges = exchangesOf(aboutUsers('text-protocol.md'), 'text');
+  for (const [documented, port] of [
+    [8000, ClientPort],
+    [11211, MemcachedPort],
   ] as const) {
-    const [exchange] = exchangesOf(aboutUsers(page), 'text');
-    assert.ok(exchange !== undefined, page);
+    const exchange = exchanges.find((each) => each.port === documented);
+    assert.ok(exchange !== undefined, `a session on port ${documented}`);
     await play(exchange, connectTo(port, '127.0.0.1'));
   }
   assert.equal(await root.get('secrets/key'), null);

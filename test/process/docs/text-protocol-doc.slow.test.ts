@@ -6,7 +6,7 @@ import { freePorts } from '../../support/ports.ts';
 import { blocksOf, exchangesOf, play, readDocument } from '../../support/printed-session.ts';
 import { ProcessCluster } from '../../support/processes.ts';
 
-const document = readDocument('text-protocol.md');
+const [document = ''] = readDocument('text-protocol.md').split('\n## memcached\n');
 
 interface PrintedServer {
   readonly Id: number;
