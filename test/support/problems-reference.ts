@@ -1,17 +1,31 @@
-/** The generated table of docs/diagnosis.md. */
+/** The generated tables of docs/diagnosis.md. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { RULES } from '#dist/server/problems/problems.js';
+import { RULES, type ProblemCode } from '#dist/server/problems/problems.js';
 import { formatted, withTables } from './formatted.ts';
 import { root } from './root.ts';
 
 export const PROBLEMS_PAGE = join(root, 'docs', 'diagnosis.md');
 
-/** Returns the whole page, with the current table of problem codes. */
-export function problemsPage(): Promise<string> {
-  const rows = Object.entries(RULES)
+const TABLES = {
+  critical: { title: 'critical problems', heading: 'Critical problem' },
+  warning: { title: 'warnings', heading: 'Warning' },
+  notice: { title: 'notices', heading: 'Notice' },
+} satisfies Record<(typeof RULES)[ProblemCode]['severity'], object>;
+
+const rowsOf = (severity: string): string[][] =>
+  Object.entries(RULES)
+    .filter(([, rule]) => rule.severity === severity)
     .toSorted(([a], [b]) => (a < b ? -1 : 1))
-    .map(([code, { severity, meaning }]) => [`\`${code}\``, severity, meaning]);
-  const tables = { 'problem codes': [['Code', 'Severity', 'Meaning'], ...rows] };
+    .map(([code, { meaning }]) => [`\`${code}\``, meaning]);
+
+/** Returns the whole page, with the current table of problem codes for each severity. */
+export function problemsPage(): Promise<string> {
+  const tables = Object.fromEntries(
+    Object.entries(TABLES).map(([severity, { title, heading }]) => [
+      title,
+      [[heading, 'Meaning'], ...rowsOf(severity)],
+    ]),
+  );
   return formatted(PROBLEMS_PAGE, withTables(readFileSync(PROBLEMS_PAGE, 'utf8'), tables));
 }

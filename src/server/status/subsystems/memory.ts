@@ -13,16 +13,21 @@ const LEASE_BYTES = 256;
  */
 const ACCOUNTS = {
   connections: ({ admission, config }) => admission.connections * config.memory.connectionBytes,
+  // Requests, unsent replies, subscriptions, tracked keys and cursors.
   clients: ({ service }) => service.memory.bytes,
+  // Encoded writes that wait for the log.
   proposals: ({ replica }) => replica.requests.measures.proposals.bytes,
   log: ({ replica }) => replica.node.logBytes,
   unflushed: ({ store }) => store.dirtyBytes,
   readCache: ({ store, machine }) => store.cachedBytes + machine.cachedValueBytes,
+  // Recent changes for watches.
   changes: ({ machine }) => machine.changeLogBytes,
   history: ({ machine }) => machine.historyMemoryBytes,
+  // The old records that open scans still need.
   scans: ({ machine }) => machine.pinned.bytes,
   sessions: ({ machine }) => machine.sessionCount * SESSION_BYTES + machine.recordedReplyBytes,
   leases: ({ machine }) => machine.leaseCount * LEASE_BYTES,
+  // The recent uses of keys under an evicting quota.
   keyUses: ({ machine }) => machine.keyUses.bytes,
 } satisfies Record<string, (parts: ServerParts) => number>;
 
