@@ -43,7 +43,7 @@ const STATE_SETTINGS = {
     min: 10,
     max: 3_600_000,
     description: 'the work that a Redis request can do beyond what its size and its data allow',
-    note: 'See [Work budget](limits.md#work-budget).',
+    note: 'See [Work budget](#work-budget).',
   },
   redisWorkMsMax: {
     unit: 'ms',
@@ -114,7 +114,7 @@ const STATE_SETTINGS = {
     min: 0,
     max: 262_144 * MIB,
     description: 'the unread messages at which a Redis subscriber is closed; 0 for as many as fit',
-    note: 'See [Slow subscribers](limits.md#slow-subscribers).',
+    note: 'See [Slow subscribers](#slow-subscribers).',
   },
   redisSubscriberSoftBytesMax: {
     unit: 'bytes',

@@ -44,30 +44,27 @@ function configRow([name, row]: ConfigRow): string[] {
   let byDefault = code(typeof value === 'string' ? value : JSON.stringify(value));
   if (value === null) byDefault = 'none';
   if (typeof value === 'number') byDefault = value === larger ? amountText(value, unit) : 'detected';
-  const range = 'min' in accepts ? rangeText(accepts.min, accepts.max, unit) : '';
+  const range = 'min' in accepts ? ` (${rangeText(accepts.min, accepts.max, unit)})` : '';
   const minimums = MINIMUMS.filter((rule) => rule.name === name).map(({ text }) => `At least ${text}.`);
-  return [code(name), byDefault, range, row.scope, [row.description, ...minimums].join(' ')];
+  return [code(name), byDefault + range, row.scope, [row.description, ...minimums].join(' ')];
 }
 
 const configTable = (rows: object): Table => [
-  ['Setting', 'Default', 'Range', 'Scope', 'Description'],
+  ['Setting', 'Default (range)', 'Scope', 'Description'],
   ...CONFIG_SETTINGS.filter(([name]) => name in rows).map(configRow),
 ];
 
 function replicatedRow([name, row]: [string, SettingDefinition & Partial<FileSettingDefinition>]): string[] {
   const { unit, description, note = '', fileMin } = row;
   const sentence = `${description.charAt(0).toUpperCase()}${description.slice(1)}. ${note}`;
-  if (row.max === 1) {
-    const numbers = name in FILE_SETTINGS ? 'outside a file, also 1 or 0' : 'also 1 or 0';
-    return [code(name), code(String(row.default === 1)), `\`true\` or \`false\`; ${numbers}`, sentence];
-  }
+  if (row.max === 1) return [code(name), code(String(row.default === 1)), sentence];
   const inFile = fileMin === undefined ? '' : `; in a file, from ${amountText(fileMin, unit)}`;
   const byDefault = row.default === AUTOMATIC ? 'automatic' : amountText(row.default, unit);
-  return [code(name), byDefault, rangeText(row.min, row.max, unit) + inFile, sentence];
+  return [code(name), `${byDefault} (${rangeText(row.min, row.max, unit)}${inFile})`, sentence];
 }
 
 const replicatedTable = (isInFile: boolean): Table => [
-  ['Setting', 'Default', 'Range', 'Description'],
+  ['Setting', 'Default (range)', 'Description'],
   ...Object.entries(SETTINGS)
     .filter(([name]) => name in FILE_SETTINGS === isInFile)
     .map(replicatedRow),
@@ -86,13 +83,12 @@ const withDefaults = (page: string): string =>
 
 const PAGES: Readonly<Record<string, (page: string) => string>> = {
   'configuration.md': (page) =>
-    withTables(page, {
+    withTables(withDefaults(page), {
       'cluster settings': configTable(CLUSTER_SETTINGS),
       'resource settings': configTable(RESOURCE_SETTINGS),
       'replicable settings': replicatedTable(true),
       'replicated settings': replicatedTable(false),
     }),
-  'limits.md': withDefaults,
 };
 
 /** Returns the path and the current text of each page. */

@@ -70,7 +70,7 @@ const dataPath: type.SettingType<string> = {
 
 export const CLUSTER_SETTINGS = {
   path: machine(dataPath, "The parent of each server's data directory, `server-<id>`."),
-  bind: machine(type.host, 'The [listen address](#listen-address) of all servers.'),
+  bind: machine(type.host, 'The [listen address](#servers) of all servers.'),
   protectedMode: {
     ...inherited(
       type.flag(true),

@@ -1,4 +1,4 @@
-/** The general limits in docs/limits.md. The policy matrix tests those of keys, values and etcd requests. */
+/** The general limits in docs/configuration.md. The policy matrix tests those of keys, values and etcd requests. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
@@ -52,9 +52,9 @@ const numbersIn = (text: string): number[] =>
       Number(digits.replaceAll(',', '')) * (unit === 'KiB' ? KIB : unit === 'MiB' ? MIB : 1),
   );
 
-test('docs/limits.md agrees with the table of limits', () => {
-  const manual = readFileSync(new URL('../../../../docs/limits.md', import.meta.url), 'utf8');
-  const general = manual.slice(manual.indexOf('## General limits'), manual.indexOf('## Redis'));
+test('docs/configuration.md agrees with the table of limits', () => {
+  const manual = readFileSync(new URL('../../../../docs/configuration.md', import.meta.url), 'utf8');
+  const general = manual.slice(manual.indexOf('### General limits'), manual.indexOf('### Redis limits'));
   const rows = [...general.matchAll(/^\| (.+?) +\|(.*\d.*)/gm)];
   assert.deepEqual(
     Object.fromEntries(rows.map(([, name, values = '']) => [name, numbersIn(values)])),

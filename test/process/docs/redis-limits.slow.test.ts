@@ -1,4 +1,4 @@
-/** Checks every figure in the table of Redis limits in docs/limits.md, just below and just above the limit. */
+/** Checks every figure in the table of Redis limits in docs/configuration.md, just below and just above the limit. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -15,8 +15,8 @@ const SOCKET_BYTES_MAX = 16 * MIB;
 const SUCCESS = /^[+:$*]/;
 const LINK = /\[(.*?)\]\(.*?\)/g;
 
-const manual = readFileSync(new URL('../../../../docs/limits.md', import.meta.url), 'utf8');
-const table = /^## Redis\n[^]*?^((?:\|.*\n)+)/m.exec(manual)?.[1] ?? '';
+const manual = readFileSync(new URL('../../../../docs/configuration.md', import.meta.url), 'utf8');
+const table = /^### Redis limits\n[^]*?^((?:\|.*\n)+)/m.exec(manual)?.[1] ?? '';
 
 /** The figures of each row, by its name. Links in a maximum contain none. */
 const figures = new Map(
