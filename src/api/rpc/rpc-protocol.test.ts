@@ -6,7 +6,7 @@ import { encodeHello, encodeWelcome, RPC_PREAMBLE } from './rpc-handshake.ts';
 import { encodeReply } from './rpc-replies.ts';
 import { encodeRequest } from './rpc-requests.ts';
 
-const PAGE = join(import.meta.dirname, '..', '..', '..', 'docs', 'rpc-protocol.md');
+const PAGE = join(import.meta.dirname, '..', '..', '..', 'docs', 'internals', 'rpc-protocol.md');
 
 /** The messages in the specification's example: lines of bytes, each message prefixed with its sender. */
 function example(): string[] {

@@ -1,6 +1,6 @@
 /**
  * Encodes and decodes requests. A request is an array: its type, an id chosen by the client, and the fields
- * of the type. `docs/rpc-protocol.md` specifies them. Bytes in a decoded request alias its frame.
+ * of the type. `docs/internals/rpc-protocol.md` specifies them. Bytes in a decoded request alias its frame.
  */
 import { BACKUP_TOPICS, NOTE_CHARS_MAX, type BackupNote } from '../backup-notes.ts';
 import { textOf } from '../../base/byte-strings.ts';
