@@ -1,7 +1,7 @@
 /** The section of docs/performance.md about the rows `cloud-*`. */
 import type { SystemName } from '../load/job.ts';
 import { markdown } from '../report/table.ts';
-import { comparisonLine, conditions, ratioText, turnsText, valueText, type Comparison } from './figures.ts';
+import { comparisonLine, ratioText, turnsText, valueText, type Comparison } from './figures.ts';
 import type { Runs } from './record.ts';
 
 const labels = {
@@ -50,22 +50,17 @@ function latencyTable(runs: Runs): string {
 
 export const cloudSection = (runs: Runs): string[] => [
   '## Three servers on a cloud disk',
-  `**The sync time is simulated:** the benchmark adds 2 ms to every sync of every store, as a network disk does. The
-    delay sets no limit on IOPS or bandwidth, and cannot show whether a real disk
-    [overlaps writes](adr/0077-overlapping-writes.md). Where it does not, kvraft's writes can take longer than here.`,
-  `All stores are driven through the Redis protocol. Valkey runs as a primary with two asynchronous replicas and
-    \`appendfsync always\`. With \`WAITAOF\`, it waits until a second server has synced each write, as kvraft always does.
-    [\`leaseReads\`](guarantees.md#lease-reads) is off unless a line names it.`,
-  `${conditions(runs, 'Valkey')} Each figure is ${turnsText(runs)}.`,
-  '### Throughput',
+  `**The sync time is simulated:** the benchmark adds 2 ms to every sync of every store, and sets no limit on IOPS or
+    bandwidth. On a real disk that does not [overlap writes](adr/0077-overlapping-writes.md), kvraft's writes can take
+    longer. Each figure is ${turnsText(runs)}.`,
   markdown([
     ['Per second, 50 in flight', 'kvraft', 'Other store', 'Ratio'],
     ...cloudRates.map((rate) => comparisonLine(runs, rate)),
   ]),
   '### Latency at an ordinary load',
   `The load is 1,000 requests per second on 50 connections: 20% SETs and 80% GETs. Latencies are in milliseconds, and
-    CPU is the time of all three servers, in percent of one core.`,
+    CPU is the time of all three servers, in percent of one core. [\`leaseReads\`](guarantees.md#lease-reads) is off
+    unless a line names it.`,
   latencyTable(runs),
-  `Valkey answers no GET while it syncs, which at this load is nearly half of the time. Its median GET therefore varies
-    widely between turns, and so do the ratios to it.`,
+  `Valkey answers no GET while it syncs, which here is nearly half of the time, so its median GET varies widely.`,
 ];

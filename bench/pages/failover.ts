@@ -1,6 +1,6 @@
 /** The section of docs/performance.md about failover. */
 import { value } from '../rows/sample.ts';
-import { conditions, figureText, roundsOf } from './figures.ts';
+import { figureText, roundsOf } from './figures.ts';
 import type { Runs } from './record.ts';
 
 export function failoverSection(runs: Runs): string[] {
@@ -13,6 +13,5 @@ export function failoverSection(runs: Runs): string[] {
       leader, at 1,000 writes per second, to the first acknowledgement of a later write, as the median of ${kills} kills.
       kvraft's followers notice at once that the process is gone. If its whole machine falls silent, they first wait for
       an election timeout.`,
-    conditions(runs, 'etcd'),
   ];
 }

@@ -84,24 +84,8 @@ export function comparisonLine(runs: Runs, comparison: Comparison): string[] {
 export const versionIn = ({ versions }: Run, name: string): string =>
   (versions[name] ?? versions[`${name}-async`] ?? versions[`${name}-alone`])?.replace(/^v/, '') ?? '–';
 
-const list = new Intl.ListFormat('en-GB');
-
-/** States the versions, settings and machine of the runs. */
-export function conditions(runs: Runs, ...peers: ('Valkey' | 'etcd')[]): string {
-  const [run] = runs;
-  const { machine, settings } = run;
-  const history =
-    settings.historyMib === undefined ? '' : ` except for a history of ${settings.historyMib} MiB`;
-  const others = list.format(peers.map((peer) => `${peer} ${versionIn(run, peer.toLowerCase())}`));
-  const count = runs.length === 1 ? 'one run' : `${runs.length} runs`;
-  return `These figures are from ${count} of kvraft ${versionIn(run, 'kvraft')} on Node.js ${versionIn(run, 'node')},
-    with default settings${history}, beside ${others}. All servers and the client share ${machine.cores} cores
-    (${machine.processor}), ${machine.memoryGib} GiB of memory and a disk that syncs in
-    ${machine.syncP50Ms.toFixed(2)} ms.`;
-}
-
 export function turnsText(runs: Runs): string {
   const { rounds, seconds } = runs[0].settings;
   const turns = rounds * runs.length;
-  return `${turns === 1 ? 'from one turn' : `the median of ${turns} turns`} of ${seconds} s, after a warm-up`;
+  return `${turns === 1 ? 'from one turn' : `the median of ${turns} turns`} of ${seconds} s`;
 }

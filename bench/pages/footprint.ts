@@ -1,5 +1,5 @@
 /** The section of docs/performance.md about memory and idle cost. */
-import { comparisonTable, conditions } from './figures.ts';
+import { comparisonTable } from './figures.ts';
 import type { Runs } from './record.ts';
 
 const stores = { own: 'kvraft', peer: 'etcd', peerLabel: 'etcd' } as const;
@@ -14,9 +14,7 @@ const lines = [
 
 export const footprintSection = (runs: Runs): string[] => [
   '## Memory and idle cost',
-  conditions(runs, 'etcd'),
   comparisonTable(runs, 'Three servers', lines),
-  `- **Memory** is that of the largest server, after 15 s without writes. Private memory excludes mapped files, which
-    the kernel can reclaim.
-- **Idle** is an empty cluster without clients, measured for 30 s, at least 100 s after its start.`,
+  `Memory is that of the largest server, after 15 s without writes. Private memory excludes mapped files, which
+    the kernel can reclaim. An idle cluster has no keys and no clients, and is measured for 30 s, at least 100 s after its start.`,
 ];

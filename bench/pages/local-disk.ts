@@ -1,14 +1,7 @@
 /** The section of docs/performance.md about a saturated cluster on the machine's own disk. */
 import { markdown } from '../report/table.ts';
 import { value, type Round } from '../rows/sample.ts';
-import {
-  comparisonTable,
-  conditions,
-  figureText,
-  numberText,
-  turnsText,
-  type Comparison,
-} from './figures.ts';
+import { comparisonTable, figureText, numberText, turnsText, type Comparison } from './figures.ts';
 import type { Runs } from './record.ts';
 
 const valkey = { own: 'kvraft-redis', peer: 'valkey', peerLabel: 'Valkey', key: 'perSecond' } as const;
@@ -22,7 +15,7 @@ const put: Comparison = { ...etcd, label: 'Put', row: 'etcd-api-write-50' };
 const range: Comparison = { ...etcd, label: 'Range', row: 'etcd-api-read-50' };
 
 /** The lines of the README. */
-export const localSummary: readonly Comparison[] = [set, get, processed, put];
+export const localSummary: readonly Comparison[] = [set, { ...put, label: 'etcd Put' }];
 
 /** The rate of an operation that takes the sum of the times in these values. `secondsOf` converts a value. */
 function rateText(
@@ -56,18 +49,16 @@ function capacityTable(runs: Runs): string {
 
 export const localSection = (runs: Runs): string[] => [
   '## Three servers on a local disk',
-  conditions(runs, 'Valkey', 'etcd'),
   `Each figure is ${turnsText(runs)}. Reads get a third of that time. 50 requests are in flight, without pipelining.`,
   '### Redis clients',
-  `The client is \`redis-benchmark\` or BullMQ. Valkey runs as a primary with two asynchronous replicas and
-    \`appendfsync always\`. Unlike kvraft, it does not wait for a second server.`,
+  'The client is `redis-benchmark` or BullMQ.',
   comparisonTable(runs, 'Operations per second', [set, get, added, processed]),
   '### etcd clients',
   'The client is `h2load`, and reads are linearizable on both sides.',
   comparisonTable(runs, 'Operations per second', [put, range]),
   '### What one cluster carries',
-  `These estimates are for servers on separate machines: one second divided by the leader's CPU time per operation in
-    the turns above. They apply if enough requests are in flight to cover the latency of the network and the disks.
+  `These estimates are for servers on separate machines: one second divided by the leader's CPU time per operation.
+    They apply if enough requests are in flight to cover the latency of the network and the disks.
     Workloads that run together share this capacity, and more servers do not increase the write rate.`,
   capacityTable(runs),
 ];

@@ -142,6 +142,15 @@ test('each part states its own version, and a missing part is left out', () => {
   assert.doesNotMatch(readmeSection({ local }), /cloud|One server/i);
 });
 
+test('a condition that all parts share is stated once, and parts with the same origin share a line', () => {
+  const section = resultsSection({ local, cloud, failover: [kills(100, '7.7.7')] });
+  assert.equal(section.match(/Abacus/g)?.length, 1);
+  assertShows(section, '- for the local disk and the cloud disk, from one run of kvraft 9.9.9\n');
+  const other = kills(100);
+  const failover: Runs = [{ ...other, machine: { ...other.machine, cores: 3 } }];
+  assertShows(resultsSection({ local, failover }), '9.9.9, with 7 cores', '9.9.9, with 3 cores');
+});
+
 test('the README shows both disks and both kinds of Valkey, and says that one disk is simulated', () => {
   assertShows(
     readmeSection({ local, cloud }),

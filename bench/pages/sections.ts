@@ -1,6 +1,7 @@
 /** The generated sections of docs/performance.md and the README. A part that the record lacks is left out. */
 import { markdown } from '../report/table.ts';
 import { cloudRates, cloudSection, ordinaryCpu } from './cloud-disk.ts';
+import { conditionsOf } from './conditions.ts';
 import { failoverSection } from './failover.ts';
 import { comparisonLine, versionIn, type Comparison } from './figures.ts';
 import { footprintSection } from './footprint.ts';
@@ -12,6 +13,7 @@ const joined = (paragraphs: readonly string[]): string => paragraphs.join('\n\n'
 
 export const resultsSection = (parts: Parts): string =>
   joined([
+    ...conditionsOf(parts),
     ...singleSection(parts),
     ...(parts.local ? localSection(parts.local) : []),
     ...(parts.cloud ? cloudSection(parts.cloud) : []),
