@@ -77,7 +77,7 @@ sentinel> SENTINEL CKQUORUM shop # types; sentinel> SENTINEL SET shop quorum 1; 
   { on: 'second', ...run('redis-server --write-back', 'code') },
 ];
 
-/** Applies the upgrade steps of 0.7.0 (docs/upgrading.md#replicas-are-read-only). */
+/** Applies the upgrade steps of 0.7.0 (CHANGELOG.md, "Replicas are read-only"). */
 function upgraded(request: Request): Request {
   if ('configuration' in request && request.configuration.includes('replicaof'))
     return { ...request, flags: ['--replica-read-only', 'no'] };
