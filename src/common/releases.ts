@@ -1,6 +1,6 @@
 /**
  * A release is one number for every format that servers store or exchange. A cluster runs at one release, its cluster
- * version, and uses the features of a later release only after all members support it. CONTRIBUTING.md lists the formats.
+ * version, and uses the features of a later release only after all members support it. docs/internals/releasing.md lists the formats.
  */
 
 /** The newest release that this build supports. */

@@ -4,7 +4,13 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { root } from '../../support/root.ts';
 
-for (const page of ['ARCHITECTURE.md', 'CONTRIBUTING.md', 'docs/internals/membership.md']) {
+const INTERNALS = ['membership', 'scheduling', 'source-map', 'test-suites'];
+
+for (const page of [
+  'ARCHITECTURE.md',
+  'CONTRIBUTING.md',
+  ...INTERNALS.map((name) => `docs/internals/${name}.md`),
+]) {
   test(`every source path in ${page} exists`, () => {
     const text = readFileSync(join(root, page), 'utf8');
     const paths = [...text.matchAll(/`((?:[\w-]+\/)+(?:[\w.-]+\.(?:ts|mjs))?)`/g)].map(([, path]) => path!);
