@@ -1,4 +1,4 @@
-/** Builds the container image once, and runs the procedures of docs/deploying.md with it: in containers, and under systemd. */
+/** Builds the container image once, and runs the procedures of docs/production.md with it: in containers, and under systemd. */
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -20,7 +20,7 @@ const skip =
   skipWithout(imageNode) ||
   whyWithout('buildah', 'runc', 'debian-bookworm.tar', 'docker-compose', 'redis-server', 'etcdctl');
 
-const manual = blocks('sh', 'docs/deploying.md', 'docs/production.md');
+const manual = blocks('sh', 'docs/production.md');
 /** The first block of the manual that contains this text. */
 const block = (text: string): string => manual.find((each) => each.includes(text)) ?? assert.fail(text);
 const lines = (text: string): string[] => block(text).replaceAll('\\\n', '').trim().split('\n');
@@ -382,7 +382,7 @@ test('systemd runs a cluster from plain init, and the backup unit in deploy', { 
   assert.equal(await sh(first, 'systemd-analyze verify kvraft.service kvraft-backup.service 2>&1'), '');
   await eventually(first, 'kvraft backup --verify /var/lib/kvraft-backups/*.kvb');
   await assertStops(first, 'kvraft-backup');
-  const [continuous] = blocks('ini', 'docs/deploying.md')[0]?.split('\n') ?? [];
+  const [continuous] = blocks('ini', 'docs/production.md')[0]?.split('\n') ?? [];
   await sh(first, `echo '${continuous}' > /etc/kvraft/backup-environment; systemctl start kvraft-backup`);
   await sh(first, `kvraft put last saved ${config}`);
   await eventually(
