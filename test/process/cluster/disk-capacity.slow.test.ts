@@ -1,4 +1,4 @@
-/** How much data a disk holds, and that deleting a third of it makes space again. The soak tier measures the figures of docs/operations.md. */
+/** How much data a disk holds, and that deleting a third of it makes space again. The soak tier covers more sizes of disks and values. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
