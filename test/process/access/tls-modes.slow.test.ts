@@ -69,7 +69,7 @@ async function startWriter(cluster: ProcessCluster, usesTls: boolean, key: strin
 }
 
 /**
- * Follows docs/tls.md from plaintext to TLS and back. `restarts` restart one member each and wait until it
+ * Follows docs/security.md from plaintext to TLS and back. `restarts` restart one member each and wait until it
  * has caught up. `check` runs after each rolling restart.
  */
 async function switchOnAndOff(

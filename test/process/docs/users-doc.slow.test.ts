@@ -11,7 +11,8 @@ const run = promisify(execFile);
 
 /** The shell blocks in the "Users" section of docs/security.md. */
 function commands(): string[] {
-  const [, users = ''] = readFileSync(join(root, 'docs', 'security.md'), 'utf8').split('\n## Users\n');
+  const page = readFileSync(join(root, 'docs', 'security.md'), 'utf8');
+  const users = page.split(/^## /m).find((section) => section.startsWith('Users\n')) ?? '';
   return [...users.matchAll(/^ *```sh\n([\s\S]*?)^ *```$/gm)].map(([, block = '']) => block);
 }
 

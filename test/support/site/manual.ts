@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../root.ts';
 
-const PAGES = ['production', 'members', 'tls', 'upgrading', 'redis-server', 'redis-migration'];
+const PAGES = ['production', 'operations', 'security', 'upgrading', 'redis-server', 'redis-migration'];
 
 /** Includes the blocks inside of lists. */
 const blocks = PAGES.flatMap((page) =>
