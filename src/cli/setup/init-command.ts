@@ -7,6 +7,7 @@ import { localServers, plainServers, withSentinel } from '../../server/config/pl
 import { counted } from '../../base/counted.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { alreadyExists, createConfig, SECRET_FILE } from '../../operations/config/new-config.ts';
+import { COPIES, newMonitors } from '../../operations/config/new-monitors.ts';
 import { configOption } from '../program/options.ts';
 import { configText } from '../../operations/config/printed-commands.ts';
 import { checkedHost, checkReachable } from '../../operations/secure/hosts.ts';
@@ -23,6 +24,8 @@ interface InitOptions extends IssueOptions, ChangeOptions {
   readonly restore?: true;
   readonly config: string;
   readonly servers?: number;
+  readonly engine: ClusterConfig['engine'];
+  readonly monitor?: readonly string[];
   readonly sentinel?: true;
   readonly force?: true;
 }
@@ -38,6 +41,15 @@ export function registerInit(program: Command): void {
       new Option('--servers <count>', 'number of servers to run on this machine').argParser(parseSize),
     )
     .addOption(configOption())
+    .addOption(
+      new Option('--engine <name>', 'replication engine').choices(['raft', 'primary-backup']).default('raft'),
+    )
+    .addOption(
+      new Option(
+        '--monitor <host>',
+        "with --engine primary-backup, the host of a monitor; can be repeated (default: three monitors on the servers' machines)",
+      ).argParser((host, earlier: readonly string[] | undefined) => [...(earlier ?? []), host]),
+    )
     .option('--sentinel', 'give each server a Redis port and a separate Sentinel port')
     .option('--force', 'overwrite an existing configuration file')
     .option(
@@ -53,8 +65,10 @@ export function registerInit(program: Command): void {
     .addOption(daysOption())
     .action(async (given: readonly string[], options: InitOptions, command: Command) => {
       checkOptions(command, options.secure === true);
+      checkEngine(options);
+      const isRaft = options.engine === 'raft';
       const hosts = options.secure ? given.map(checkedHost) : given;
-      const { config: file, servers = hosts.length || 1, force = false } = options;
+      const { config: file, servers = hosts.length || (isRaft ? 1 : COPIES), force = false } = options;
       if (hosts.length > 0 && servers !== hosts.length) {
         const message = `--servers ${servers} does not match ${counted(hosts.length, 'host')}: specify one host per server, or none`;
         throw invalid(message);
@@ -73,10 +87,12 @@ export function registerInit(program: Command): void {
         const { createCluster } = await import('../../operations/secure/create-cluster.ts');
         return runChange(options, (change) => createCluster(entries, options, change));
       }
+      const serverHosts = entries.map(({ Hostname }) => Hostname);
+      const monitors = isRaft ? [] : newMonitors(serverHosts, options.monitor);
       await runChange(options, (change) => {
         if (change.isDryRun && !force && existsSync(file)) throw alreadyExists(file);
         if (!stopsBefore(change, `write ${file}`))
-          change.reporter.info(nextSteps(file, createConfig(file, entries, force)));
+          change.reporter.info(nextSteps(file, createConfig(file, entries, force, monitors)));
       });
     });
 }
@@ -98,13 +114,26 @@ function checkOptions(command: Command, isSecure: boolean): void {
   throw invalid(`${flag} ${reason}`);
 }
 
-function nextSteps(file: string, { servers }: ClusterConfig): string {
+/** Throws for an option that the chosen engine does not support. */
+function checkEngine({ engine, monitor, secure }: InitOptions): void {
+  if (engine === 'raft' && monitor !== undefined) throw invalid('--monitor requires --engine primary-backup');
+  if (engine === 'primary-backup' && secure)
+    throw invalid(
+      '--secure requires --engine raft: for primary-backup, omit it, and add TLS and users as docs/security.md describes',
+    );
+}
+
+function nextSteps(file: string, { servers, monitors }: ClusterConfig): string {
   const config = configText(file);
-  const hosts = new Set(servers.map(({ hostname }) => hostname));
-  const named = `${file} defines ${counted(servers.length, 'server')}`;
+  const hosts = new Set([...servers, ...monitors].map(({ hostname }) => hostname));
+  const andMonitors = monitors.length > 0 ? ` and ${counted(monitors.length, 'monitor')}` : '';
+  const named = `${file} defines ${counted(servers.length, 'server')}${andMonitors}`;
   if (hosts.size === 1 && hosts.has('localhost'))
     return `${named} on this machine. Run:\n  npx kvraft cluster${config}`;
-  const starts = servers.map(({ id, hostname }) => `  kvraft server ${id}${config}   # on ${hostname}`);
+  const starts = [
+    ...monitors.map(({ id, hostname }) => `  kvraft monitor ${id}${config}   # on ${hostname}`),
+    ...servers.map(({ id, hostname }) => `  kvraft server ${id}${config}   # on ${hostname}`),
+  ];
   const secret = join(dirname(file), SECRET_FILE);
   return [
     `${named}. Copy this file and ${secret} to each machine, and run:`,

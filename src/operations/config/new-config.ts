@@ -1,7 +1,7 @@
 /** The files that `kvraft init` writes. */
 import { dirname, join } from 'node:path';
 import { configFileText, newSecret, SECRET_FILE } from '../../server/config/generated-config.ts';
-import type { PlainServer } from '../../server/config/plain-config.ts';
+import type { PlainMonitor, PlainServer } from '../../server/config/plain-config.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { hasCode, invalid } from '../../common/errors.ts';
 import { parseConfig, type ClusterConfig } from '../../server/config/config.ts';
@@ -22,13 +22,15 @@ export const NEW_CLUSTER_SETTINGS = { founding: 'all' } as const;
 export const alreadyExists = (file: string): Error =>
   invalid(`${file} already exists: use --force to overwrite it`);
 
-/** Writes a configuration for servers without TLS or users, and their secret. */
+/** Writes a configuration for servers without TLS or users, and their secret. With monitors, they use the primary-backup engine. */
 export function createConfig(
   file: string,
   servers: readonly PlainServer[],
   overwrites: boolean,
+  monitors: readonly PlainMonitor[] = [],
 ): ClusterConfig {
-  const text = configFileText(servers, NEW_CLUSTER_SETTINGS);
+  const settings = { ...(monitors.length > 0 && { engine: 'primary-backup' }), ...NEW_CLUSTER_SETTINGS };
+  const text = configFileText(servers, settings, monitors);
   const config = parseConfig(text, file);
   if (overwrites) writeOutput(file, text);
   else if (!create(file, text)) throw alreadyExists(file);

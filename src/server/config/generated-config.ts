@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { orNull } from '../../base/or-null.ts';
 import { replaceFile } from '../../base/replace-file.ts';
-import type { PlainServer } from './plain-config.ts';
+import type { PlainMonitor, PlainServer } from './plain-config.ts';
 
 /** The secret file is created in the same directory as the configuration. */
 export const SECRET_FILE = 'cluster-secret';
@@ -21,11 +21,21 @@ const lineOf = (value: unknown): string =>
     ? `{ ${fieldsOf(value).join(', ')} }`
     : JSON.stringify(value);
 
-/** Formats the configuration with one line per setting and server, so that it is easy to read and edit. */
-export function configFileText(servers: readonly Partial<PlainServer>[], settings: object = {}): string {
-  const top = fieldsOf({ path: './data', clusterSecretFile: SECRET_FILE, ...settings });
-  const lines = servers.map((server) => `    ${lineOf(server)}`);
-  return `{\n  ${top.join(',\n  ')},\n  "servers": [\n${lines.join(',\n')}\n  ]\n}\n`;
+const listOf = (name: string, entries: readonly object[]): string =>
+  `"${name}": [\n${entries.map((entry) => `    ${lineOf(entry)}`).join(',\n')}\n  ]`;
+
+/** Formats the configuration with one line per setting, server and monitor, so that it is easy to read and edit. */
+export function configFileText(
+  servers: readonly Partial<PlainServer>[],
+  settings: object = {},
+  monitors: readonly PlainMonitor[] = [],
+): string {
+  const fields = [
+    ...fieldsOf({ path: './data', clusterSecretFile: SECRET_FILE, ...settings }),
+    listOf('servers', servers),
+    ...(monitors.length > 0 ? [listOf('monitors', monitors)] : []),
+  ];
+  return `{\n  ${fields.join(',\n  ')}\n}\n`;
 }
 
 /** Writes a configuration unless the file is current, so that an unchanged server starts on a full disk. */

@@ -18,6 +18,13 @@ export interface PlainServer {
   readonly SentinelPort?: number;
 }
 
+/** A monitor's entry in a generated configuration. */
+export interface PlainMonitor {
+  readonly Id: number;
+  readonly Hostname: string;
+  readonly Port: number;
+}
+
 /** The ports of the first server on a machine. Further servers on that machine use the following ports. */
 export const FIRST_PORTS = { ClientPort: 8_000, LogPort: 9_000, HttpPort: 8_100 } as const;
 
@@ -28,6 +35,8 @@ export const DEFAULT_PORTS = { etcd: 2_379, redis: 6_379, sentinel: 26_379 } as 
 export const LOCAL_PORTS = { EtcdPort: 8_700, RedisPort: 8_800 } as const;
 
 export const LOCAL_SENTINEL_PORT = 8_900;
+
+const FIRST_MONITOR_PORT = 9_100;
 
 /** Adds a Sentinel port to an entry, and the Redis port that it requires. */
 export function withSentinel(server: PlainServer): PlainServer {
@@ -51,7 +60,7 @@ export const localServers = (count: number): PlainServer[] =>
 /** Creates one server entry per host, with ids from 0. A host may appear more than once. */
 export const plainServers = (hosts: readonly string[]): PlainServer[] =>
   hosts.map((host, id) => {
-    const before = hosts.slice(0, id).filter((other) => other === host).length;
+    const before = earlierOnSameHost(hosts, id);
     return {
       Id: id,
       Hostname: host,
@@ -60,3 +69,14 @@ export const plainServers = (hosts: readonly string[]): PlainServer[] =>
       HttpPort: FIRST_PORTS.HttpPort + before,
     };
   });
+
+/** Creates one monitor entry per host, with ids from 0. A host may appear more than once. */
+export const plainMonitors = (hosts: readonly string[]): PlainMonitor[] =>
+  hosts.map((host, id) => ({
+    Id: id,
+    Hostname: host,
+    Port: FIRST_MONITOR_PORT + earlierOnSameHost(hosts, id),
+  }));
+
+const earlierOnSameHost = (hosts: readonly string[], id: number): number =>
+  hosts.slice(0, id).filter((other) => other.toLowerCase() === hosts[id]?.toLowerCase()).length;
