@@ -9,14 +9,9 @@ import { root } from '../../support/root.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 
-const page = readFileSync(join(root, 'docs', 'recipes.md'), 'utf8');
-
-/** The text from a heading up to the next heading. */
-function section(heading: string): string {
-  const text = page.split(/^#+ /m).find((each) => each.startsWith(`${heading}\n`));
-  assert.ok(text, heading);
-  return text;
-}
+/** The program in examples/recipes with this title. */
+const recipe = (title: string): string =>
+  readFileSync(join(root, 'examples', 'recipes', `${title.toLowerCase().replaceAll(' ', '-')}.mjs`), 'utf8');
 
 describe('the recipes', () => {
   let cluster: ProcessCluster;
@@ -46,10 +41,10 @@ describe('the recipes', () => {
 
   const servers = (): string => cluster.servers.map(({ ClientPort }) => `localhost:${ClientPort}`).join();
 
-  /** Starts the program under a heading, with the documented ports replaced by those of the test. */
-  const start = (heading: string, port = 0, adapt = (program: string): string => program): Program => {
-    const program = /^```js\n([\s\S]*?)^```$/m.exec(section(heading))?.[1] ?? '';
-    const file = join(project, `${heading}-${port}.mjs`);
+  /** Starts a recipe, with its ports replaced by those of the test. */
+  const start = (title: string, port = 0, adapt = (program: string): string => program): Program => {
+    const program = recipe(title);
+    const file = join(project, `${title}-${port}.mjs`);
     const text = program.replace('localhost:8000', servers()).replace('listen(3000)', `listen(${port})`);
     writeFileSync(file, adapt(text));
     const started = new Program(file, []);
@@ -142,7 +137,7 @@ describe('the recipes', () => {
     const shows = (color: string): Promise<unknown> =>
       until(`the color is ${color}`, async () => service.stdout.endsWith(`the color is ${color}\n`));
     await shows('blue');
-    const command = /^npx kvraft (.+)$/m.exec(section('Dynamic configuration'))?.[1] ?? '';
+    const command = /^\/\/ npx kvraft (.+)$/m.exec(recipe('Dynamic configuration'))?.[1] ?? '';
     const { code } = await kvraftIn({ cwd: cluster.folder }, ...command.split(' '));
     assert.equal(code, 0);
     await shows('green');
@@ -157,20 +152,20 @@ describe('the recipes', () => {
   });
 
   test('one worker wins the election, and campaigns again after losing leadership', async () => {
-    const heading = 'Leader election';
+    const title = 'Leader election';
     const leads = (program: Program, times: number): Promise<unknown> =>
       until(
         `the worker has been elected ${times} times`,
         async () => program.stdout.match(/^elected$/gm)?.length === times,
       );
-    const first = start(heading, 1);
+    const first = start(title, 1);
     await leads(first, 1);
     await replaceLeader();
     // Deleting the key ends the leadership.
     await db.delete('workers/leader');
     await leads(first, 2);
     assert.match(first.stdout, /^elected\nno longer the leader\nelected\n$/);
-    const second = start(heading, 2);
+    const second = start(title, 2);
     first.process.kill('SIGKILL');
     await leads(second, 1);
     const leader = await db.get('workers/leader');
@@ -178,7 +173,54 @@ describe('the recipes', () => {
   });
 });
 
-/** The expected output of those commands in the tables whose output is deterministic. */
+/** The native equivalents of the common commands of other stores. */
+const equivalents = {
+  Redis: [
+    'kvraft put greeting hello',
+    'kvraft get greeting',
+    'kvraft getset greeting hi',
+    'kvraft put session:1 Ada --ttl 60s',
+    'kvraft put session:2 Bob --if-absent',
+    'kvraft get session:1 --json',
+    'kvraft touch session:1 5m',
+    'kvraft touch session:1 never',
+    'kvraft range session: --keys-only',
+    'kvraft watch session:',
+    'kvraft incr visits 5',
+    'kvraft append log line',
+    'kvraft delete greeting',
+    'kvraft lock report:lock ./report.sh',
+    'kvraft status',
+  ],
+  etcd: [
+    'kvraft put greeting hello',
+    'kvraft get greeting',
+    'kvraft cas greeting 1 hi',
+    'kvraft put users/1 Ada --ttl 60s',
+    'kvraft range users/',
+    'kvraft watch users/',
+    'kvraft watch users/ --from-version 2',
+    'kvraft delete greeting',
+    'kvraft lock jobs/report ./report.sh',
+    'kvraft backup backup.kvb',
+    'kvraft status',
+  ],
+  Consul: [
+    'kvraft put greeting hello',
+    'kvraft get greeting',
+    'kvraft cas greeting 1 hi',
+    'kvraft put users/1 Ada',
+    'kvraft range users/',
+    'kvraft watch users/',
+    'kvraft delete greeting',
+    'kvraft lock jobs/report ./report.sh',
+    'kvraft export backup.jsonl',
+    'kvraft load backup.json',
+    'kvraft status',
+  ],
+};
+
+/** The expected output of those commands whose output is deterministic. */
 const printed: Readonly<Record<string, string | RegExp>> = {
   'kvraft get greeting': 'hello',
   'kvraft getset greeting hi': 'hello',
@@ -193,8 +235,8 @@ const printed: Readonly<Record<string, string | RegExp>> = {
   'kvraft watch users/ --from-version 2': 'put\t3\tusers/1\tAda\n',
 };
 
-for (const system of ['Redis', 'etcd', 'Consul'])
-  test(`the documented equivalents of ${system} commands work`, async () => {
+for (const [system, commands] of Object.entries(equivalents))
+  test(`the native equivalents of ${system} commands work`, async () => {
     const cluster = await ProcessCluster.create(1);
     try {
       cluster.startAll();
@@ -204,8 +246,6 @@ for (const system of ['Redis', 'etcd', 'Consul'])
       chmodSync(script, 0o755);
       const consulExport = [{ key: 'imported', flags: 0, value: btoa('from Consul') }];
       writeFileSync(join(cluster.folder, 'backup.json'), JSON.stringify(consulExport, null, '\t'));
-      const commands = [...section(system).matchAll(/`(kvraft [^`]+)` *\|$/gm)].map(([, each = '']) => each);
-      assert.ok(commands.length > 10);
       for (const command of commands) {
         const [, ...args] = command.split(' ');
         // A watch would run forever, so print one past change and exit.
