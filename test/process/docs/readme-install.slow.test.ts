@@ -56,7 +56,10 @@ test('the shell commands of the README work in the order in which they are print
   const project = join(directory, 'project');
   mkdirSync(project);
   writeFileSync(join(project, 'package.json'), '{ "private": true }');
-  const lines = blocks('sh', 'README.md').flatMap((block) => block.trimEnd().split('\n'));
+  // readme.slow.test.ts starts the Redis servers.
+  const lines = blocks('sh', 'README.md')
+    .filter((block) => !block.includes('redis-server'))
+    .flatMap((block) => block.trimEnd().split('\n'));
   const [start = '', runTests, pack = '', install = '', dev = '', init = '', cluster = '', ...others] =
     lines.map((line) => line.replace(/\s+#.*/, ''));
   assert.deepEqual(others, [], 'every command of the README has a step in this test');
@@ -71,6 +74,13 @@ test('the shell commands of the README work in the order in which they are print
     assert.doesNotMatch(withoutDelayNotices(output), /warn/i);
     for (const line of [/^ {2}curl /m, /^ {2}etcdctl /m, /^ {2}redis-cli /m]) assert.match(output, line);
     await put(client);
+    // In the clone, the program imports the package by its own name.
+    const [program = ''] = blocks('js', 'README.md');
+    writeFileSync(
+      join(clone, 'hello.mjs'),
+      program.replace("'localhost:8000'", 'process.env.KVRAFT_SERVERS'),
+    );
+    assert.equal(await client('node hello.mjs'), 'hello, world\n');
     const [, url = ''] = /The web console is at (\S+)/.exec(output) ?? [];
     assert.equal((await fetch(`${url}/console/main.js`)).status, 200);
   });

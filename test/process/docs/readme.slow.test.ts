@@ -1,20 +1,33 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { promisify } from 'node:util';
+import { commandIn, type Program } from '../../support/command.ts';
 import { blocks, createProject } from '../../support/pages.ts';
 import { root } from '../../support/root.ts';
 import { freePorts } from '../../support/ports.ts';
 import { withElapsedTtl } from '../../support/printed-session.ts';
-import { ProcessCluster } from '../../support/processes.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { programFile, whyWithout } from '../../support/programs.ts';
 import { TextClient } from '../../support/text-client.ts';
 
 const run = promisify(execFile);
 
 const README = 'README.md';
-const typedPages = [README, 'docs/client.md', 'docs/embedding.md', 'docs/testing.md'];
+
+/** The programs in docs/libraries.md that import this module. Its other blocks are fragments. */
+const libraryPrograms = (module: string): string[] =>
+  blocks('js', 'docs/libraries.md').filter((program) => program.includes(`from '${module}';`));
+
+const example = (path: string): string => readFileSync(join(root, 'examples', path), 'utf8');
+
+const typedPrograms = [
+  ...blocks('js', README, 'docs/client.md'),
+  ...libraryPrograms('kvraft'),
+  ...blocks('js', 'docs/testing.md'),
+];
 
 /** A project in which kvraft is installed. */
 let project: string;
@@ -39,7 +52,7 @@ function withPorts(text: string, cluster: ProcessCluster): string {
 }
 
 test('every program in the documentation runs and prints the documented output', async () => {
-  const programs = blocks('js', ...typedPages, 'docs/raft-library.md');
+  const programs = [...typedPrograms, ...libraryPrograms('kvraft/raft'), example('raw-node.mjs')];
   assert.ok(programs.length >= 7);
   const cluster = await startCluster();
   const ports = await freePorts(3);
@@ -56,7 +69,11 @@ test('every program in the documentation runs and prints the documented output',
       const { NODE_TEST_CONTEXT: _, ...env } = process.env;
       // A server without a configuration needs a fresh working directory.
       const cwd = program.includes('createServer()') ? project : cluster.folder;
-      const { stdout } = await run(process.execPath, [file], { cwd, timeout: 60_000, env });
+      const { stdout } = await run(process.execPath, ['--test-reporter=tap', file], {
+        cwd,
+        timeout: 60_000,
+        env,
+      });
       const printed = [...program.matchAll(/\/\/ → (.*)$/gm)].map(([, line]) => `${line}\n`).join('');
       if (program.includes("'node:test'")) assert.match(stdout, /^# fail 0$/m);
       else assert.equal(stdout, printed, program);
@@ -67,7 +84,8 @@ test('every program in the documentation runs and prints the documented output',
 });
 
 test('every documented client program type-checks as strict TypeScript', async () => {
-  const names = blocks('js', ...typedPages, 'docs/recipes.md').map((program, at) => {
+  const recipes = readdirSync(join(root, 'examples', 'recipes')).map((name) => example(`recipes/${name}`));
+  const names = [...typedPrograms, ...recipes].map((program, at) => {
     writeFileSync(join(project, `typed-${at}.mts`), program);
     return `typed-${at}.mts`;
   });
@@ -91,30 +109,32 @@ test('the documented test exits instead of hanging when it fails', async () => {
   await assert.rejects(run(process.execPath, [file], { timeout: 30_000, env }), { code: 1, killed: false });
 });
 
-test('every documented command prints the documented output', async () => {
-  const sessions = blocks('console', README, 'docs/command-line.md');
-  assert.ok(sessions.length > 1);
-  const kvraft = `npx() { shift; ${process.execPath} ${join(root, 'bin', 'kvraft.js')} "$@"; }`;
-  for (const session of sessions.filter((block) => block.startsWith('$ npx kvraft'))) {
-    const cluster = await startCluster();
-    try {
-      for (const step of session.split(/^\$ /m).slice(1)) {
-        const [command = ''] = step.split('\n');
-        const expected = step.slice(command.length + 1);
-        const script = `${kvraft}\n{ ${command}\n} 2>&1 || true`;
-        const { stdout } = await run('bash', ['-c', script], { cwd: cluster.folder, timeout: 60_000 });
-        const shown = stdout === '' || stdout.endsWith('\n') ? stdout : `${stdout}\n`;
-        assert.equal(shown, expected, command);
-      }
-    } finally {
-      await cluster[Symbol.asyncDispose]();
-    }
-  }
-});
+/** Shell functions that run the build under test, and the other stores' clients as on a terminal. */
+const prelude = (session: string): string =>
+  [
+    `npx() { shift; "${process.execPath}" "${join(root, 'bin', 'kvraft.js')}" "$@"; }`,
+    ...(session.includes('$ etcdctl')
+      ? [`etcdctl() { "${programFile('etcdctl')}" --command-timeout=60s "$@"; }`]
+      : []),
+    ...(session.includes('$ redis-cli')
+      ? [`redis-cli() { "${join(dirname(programFile('redis-server')), 'redis-cli')}" --no-raw "$@"; }`]
+      : []),
+  ].join('\n');
 
-test('the documented text protocol session gets the documented replies', async () => {
-  const [session = ''] = blocks('console', 'docs/text-protocol.md');
-  const cluster = await startCluster();
+/** Runs the commands of a `console` block, and compares their output with the block's. */
+async function runSession(session: string, cwd: string): Promise<void> {
+  for (const step of session.split(/^\$ /m).slice(1)) {
+    const [command = ''] = step.split('\n');
+    const expected = step.slice(command.length + 1);
+    const script = `${prelude(session)}\n{ ${command}\n} 2>&1 || true`;
+    const { stdout } = await run('bash', ['-c', script], { cwd, timeout: 60_000 });
+    const shown = stdout === '' || stdout.endsWith('\n') ? stdout : `${stdout}\n`;
+    assert.equal(shown, expected, command);
+  }
+}
+
+/** Sends the requests of an `nc` session, and compares the replies with the session's. */
+async function runTextSession(session: string, cluster: ProcessCluster): Promise<void> {
   const client = await TextClient.connect(cluster.address(0).ClientPort);
   try {
     const lines = session.trimEnd().split('\n').slice(1);
@@ -128,6 +148,72 @@ test('the documented text protocol session gets the documented replies', async (
     }
   } finally {
     client.close();
-    await cluster[Symbol.asyncDispose]();
+  }
+}
+
+/** The block of the README that contains this text. */
+const readmeBlock = (language: string, text: string): string =>
+  blocks(language, README).find((block) => block.includes(text)) ?? assert.fail(text);
+
+test('every documented command prints the documented output', async () => {
+  const sessions = blocks('console', README, 'docs/command-line.md');
+  assert.ok(sessions.length > 1);
+  for (const session of sessions.filter((block) => block.startsWith('$ npx kvraft'))) {
+    await using cluster = await startCluster();
+    await runSession(session, cluster.folder);
+  }
+});
+
+test('the documented text protocol session gets the documented replies', async () => {
+  const [session = ''] = blocks('console', 'docs/text-protocol.md');
+  await using cluster = await startCluster();
+  await runTextSession(session, cluster);
+});
+
+test("the README's text protocol session gets its versions after the README's program", async () => {
+  await using cluster = await startCluster();
+  const file = join(project, 'hello.mjs');
+  writeFileSync(file, withPorts(readmeBlock('js', 'db.append'), cluster));
+  assert.equal((await run(process.execPath, [file], { timeout: 60_000 })).stdout, 'hello, world\n');
+  await runTextSession(readmeBlock('console', '$ nc localhost 8000'), cluster);
+});
+
+test(
+  "the README's etcdctl session prints the documented output",
+  { skip: whyWithout('etcdctl') },
+  async () => {
+    await using cluster = await ProcessCluster.create({ size: 3, ports: ['EtcdPort'] });
+    cluster.startAll();
+    await cluster.leader();
+    const session = readmeBlock('console', '$ etcdctl --endpoints localhost:8700');
+    await runSession(session.replace(':8700', `:${cluster.address(0).EtcdPort}`), cluster.folder);
+  },
+);
+
+test("the README's Redis servers form a cluster", { skip: whyWithout('redis-server') }, async () => {
+  const ports = await freePorts(3);
+  const withFreePorts = (text: string): string =>
+    text.replaceAll(/\b638([012])\b/g, (_, at: string) => String(ports[Number(at)]));
+  const [prepare = '', ...starts] = withFreePorts(readmeBlock('sh', 'redis-server')).trimEnd().split('\n');
+  const session = withFreePorts(readmeBlock('console', '$ redis-cli'));
+  const cwd = createProject();
+  const servers: Program[] = [];
+  try {
+    // The clone has this file, which these servers must ignore.
+    writeFileSync(join(cwd, 'config.json'), readFileSync(join(root, 'config.json')));
+    await run('bash', ['-c', prepare], { cwd });
+    for (const line of starts)
+      servers.push(commandIn({ cwd }, ...line.replace('npx kvraft ', '').split(' ')));
+    await until('both replicas are online', async () => {
+      for (const server of servers)
+        assert.equal(server.process.exitCode, null, server.stdout + server.stderr);
+      const script = `${prelude(session)}\nredis-cli -p ${ports[0]} info replication || true`;
+      return (await run('bash', ['-c', script])).stdout.match(/state=online/g)?.length === 2;
+    });
+    await runSession(session, cwd);
+  } finally {
+    for (const server of servers) server[Symbol.dispose]();
+    await Promise.all(servers.map((server) => server.ended()));
+    rmSync(cwd, { recursive: true, force: true });
   }
 });
