@@ -223,7 +223,7 @@ export const FILE_SETTINGS = {
     min: 1_000,
     max: 365 * 24 * HOUR_MS,
     description: 'the age of the key history',
-    note: 'See [Retention](history.md#retention).',
+    note: 'See [Retention](guarantees.md#retention).',
     isLimit: false,
   },
   historyBytesMax: {

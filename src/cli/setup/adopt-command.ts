@@ -137,4 +137,4 @@ ${servers.map(({ id, host }) => `  ${installStep(serverDirectory(root, id), host
 ${SUDO_ADVICE}
 
 ${notes.join('\n')}
-Later, give the clients TLS and the user ${app} from ${clientDirectory(root, 'app')}, or their own from kvraft app add (docs/from-redis.md).`;
+Later, give the clients TLS and the user ${app} from ${clientDirectory(root, 'app')}, or their own from kvraft app add (docs/redis-migration.md#adopt-a-running-server).`;

@@ -45,7 +45,7 @@ export class Tls {
     logger.warn(
       {},
       `tls.mode is "${mode}": all ports accept plaintext connections, which need no certificate${peers}. ` +
-        'Use this mode only while you switch TLS on or off (see docs/tls.md)',
+        'Use this mode only while you switch TLS on or off (see docs/security.md#tls)',
     );
   }
 

@@ -41,6 +41,6 @@ export async function runSteps(
 export async function claimUnit(unit: string, { dryRun }: StepOptions): Promise<void> {
   if (process.getuid?.() !== 0 && !dryRun) throw refused('this command needs root: run it with sudo');
   if (!existsSync('/run/systemd/system'))
-    throw refused('this machine does not run systemd; for containers, see docs/deploying.md');
+    throw refused('this machine does not run systemd; for containers, see docs/production.md#docker');
   if (!dryRun) await lockDirectory(`/run/kvraft-install/${unit}`);
 }

@@ -134,7 +134,7 @@ const network: readonly Row[] = [
   ),
   translated(
     'client-output-buffer-limit',
-    'the class `pubsub` [limits subscribers](limits.md#slow-subscribers); other clients are paused instead',
+    'the class `pubsub` [limits subscribers](configuration.md#slow-subscribers); other clients are paused instead',
     (settings, _value, directive) => {
       const limits = parseOutputLimits(directive.values.join(' '));
       if (typeof limits === 'string') ignoreValue(settings, directive, limits);
@@ -257,7 +257,7 @@ const data: readonly Row[] = [
   translated('appenddirname', AS_IN_REDIS, ({ files }, value) => (files.appendDirectory = fileName(value))),
   translated(
     'maxmemory maxmemory-policy',
-    'the [quota](quotas.md#caches) on all Redis keys, which applies after the first load',
+    'the [quota](security.md#caches) on all Redis keys, which applies after the first load',
     (settings, value, { name }) => {
       const limit = parseMaxmemory(name, value);
       settings.maxmemory = typeof limit === 'string' ? refuse(limit) : { ...settings.maxmemory, ...limit };

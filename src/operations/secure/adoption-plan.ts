@@ -43,7 +43,7 @@ function checkSurvey({ servers, isAnonymous }: Survey, { legacyAddress, withoutS
     new Set(servers.map(({ tls }) => tls?.mode)).size > 1 ||
     (servers[0]?.tls?.mode ?? 'require') !== 'require'
   )
-    throw refused('the cluster is switching TLS on or off: finish that first (docs/tls.md)');
+    throw refused('the cluster is switching TLS on or off: finish that first (docs/security.md#tls)');
   for (const { redis, isInContainer } of servers) {
     if (redis?.socket != null && withoutSocket !== true)
       throw refused(

@@ -125,7 +125,7 @@ export async function rotateAuthority(
   const foreign = servers.find((server) => !authorities.hasIssued(certificateOf(cluster, server)));
   if (foreign !== undefined)
     throw refused(
-      `another CA has issued the certificate of server ${foreign.id}: see docs/tls.md#your-own-ca`,
+      `another CA has issued the certificate of server ${foreign.id}: see docs/security.md#your-own-ca`,
     );
   const command = `kvraft cert rotate-ca${options.finish ? ' --finish' : ''}`;
   const require = (failed: readonly NamedServer[]): void => {

@@ -107,7 +107,7 @@ export const CLUSTER_SETTINGS = {
     type.milliseconds(0, 365 * 24 * HOUR_MS, 6 * HOUR_MS),
     'The longest pause between [scrubs](operations.md#damaged-data). `0` also disables state comparisons and the check of `data.mdb` at startup.',
   ),
-  tls: machine(type.optional(readTls), 'See [TLS](tls.md).'),
+  tls: machine(type.optional(readTls), 'See [TLS](security.md#tls).'),
   replicationTls: machine(
     type.optional(readReplicationTls),
     'Only `redis-server` sets this, for [`tls-replication`](redis-replicas.md#passwords-and-tls).',

@@ -88,7 +88,7 @@ export const differences = new DifferenceList({
     },
   },
   Limits: {
-    text: 'kvraft has [its own limits](limits.md#redis) and defaults for clients, and records latency spikes by default.',
+    text: 'kvraft has [its own limits](configuration.md#redis-limits) and defaults for clients, and records latency spikes by default.',
     cases: {
       default: 'client-*-buffer-limit maxclients proto-max-bulk-len latency-monitor-threshold',
       'missing parameter': 'maxmemory-clients',

@@ -83,7 +83,7 @@ export const problems = {
       return {
         ...(isOpen && { severity: 'warning' }),
         summary: `${access}: ${clients.length === 0 ? 'none has connected in the last day' : clients.join('; ')}`,
-        nextStep: `give them TLS and their own users (docs/from-redis.md), and then run ${command('adopt --finish')}`,
+        nextStep: `give them TLS and their own users (docs/redis-migration.md#adopt-a-running-server), and then run ${command('adopt --finish')}`,
       };
     }),
   },

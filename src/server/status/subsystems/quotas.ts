@@ -134,7 +134,7 @@ export const problems = {
   'quota-nearly-used': {
     severity: 'warning',
     rank: 380,
-    meaning: 'Keys that cannot be evicted use more than 90% of a [storage quota](quotas.md).',
+    meaning: 'Keys that cannot be evicted use more than 90% of a [storage quota](security.md#quotas).',
     find: (facts) =>
       (facts.newest?.nearlyUsedQuotas ?? []).map(({ prefix, unit, used, limit, evicts }) => {
         const { database, name = prefix } =
@@ -164,7 +164,7 @@ export const problems = {
     severity: 'warning',
     rank: 345,
     meaning:
-      'In the last ten minutes, a [cache](quotas.md#caches) has evicted keys because the disks were low on space.',
+      'In the last ten minutes, a [cache](security.md#caches) has evicted keys because the disks were low on space.',
     find: perCluster(({ cacheBytesOnDiskMax: bytes, diskLimitedCaches }, { command, running, newest }) =>
       bytes === undefined
         ? null
