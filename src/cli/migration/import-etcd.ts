@@ -26,8 +26,8 @@ export function registerImportEtcd(parent: Command): void {
     .option('--once', 'copy the current data and exit')
     .addHelpText(
       'after',
-      '\nWait for the message "following etcd", switch the clients to kvraft one at a\ntime, then stop the import with Ctrl-C.' +
-        '\nUsers are copied without passwords. Set them with kvraft user password <name>,\nthen run kvraft auth on. Until then, all clients can read and write the copy.',
+      '\nWait for the message "following etcd", switch all programs that share keys\ntogether, then stop the import with Ctrl-C.' +
+        '\nIf etcd requires authentication, enable it here first, so that the copy is protected.\nUsers are copied without passwords: set them with kvraft user password <name>.',
     )
     .action(async (endpoints: string, options: ImportOptions) => {
       const reporter = createReporter({}, '');

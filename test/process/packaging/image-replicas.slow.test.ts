@@ -1,9 +1,6 @@
 /**
- * Runs deployments with replicas on Redis or Valkey, and then on the image `kvraft-redis`. In the soak, this prints a table of the
- * writes and jobs that each loses under each fault, and of the longest time for which a client had no write acknowledged. To get it, run
- * this as root, after `npm run setup`:
- *
- *     KVRAFT_TEST_SOAK=1 node --test --test-reporter=spec --test-name-pattern=faults dist/test/process/packaging/image-replicas.slow.test.js
+ * Runs deployments with replicas on Redis or Valkey, and then on the image `kvraft-redis`. In the soak, this prints the table of
+ * docs/performance.md#faults-beside-redis.
  */
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
