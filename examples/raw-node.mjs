@@ -17,7 +17,7 @@ function work(node) {
     node.persisted(ready.seq);
     messages.push(...ready.messagesAfterAppend); // only after the sync
     for (const { index, data } of ready.committedEntries) {
-      if (data.length > 0) console.log(`${node.id} applies ${Buffer.from(data)}`);
+      if (data.length > 0) console.log(`${node.id} applies ${Buffer.from(data).toString()}`);
       node.applied(index);
     }
   }
