@@ -86,7 +86,7 @@ export const TASKS = {
   'view-service': [
     { ...REPEATING, level: 'error' },
     'ignores the monitors',
-    "restore the monitors' data, or see docs/recovery.md",
+    "restore the monitors' data, or see docs/primary-backup.md#the-primary-and-the-backup-are-lost",
   ],
   'snapshot-receive': [TRANSFER, 'keeps failing to store a snapshot', FIX_DIRECTORY],
   'snapshot-send': [

@@ -80,10 +80,10 @@ async function requireEmpty(client: Client, signal: AbortSignal): Promise<void> 
 /** Fails if the cluster would refuse the restore because of its keys or the user's permissions. */
 export async function previewWhole(
   restoring: Restoring,
-  { status, rules }: Destination,
+  { status, note, rules }: Destination,
 ): Promise<FullPreview> {
   const { client, signal, backup, warn } = restoring;
-  const replacement = status && (await replacementOf(restoring, status, rules));
+  const replacement = status && (await replacementOf(restoring, status, note, rules));
   const { summary, totals, head } = backup;
   const effects = {
     kind: 'full-preview',

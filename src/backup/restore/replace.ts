@@ -50,6 +50,8 @@ export interface ReplaceRules {
   readonly confirm: (replacement: Replacement, restoring: Restoring) => Promise<void>;
   /** Receives the copy as soon as the restore depends on it. */
   readonly onKept: (kept: KeptCopy) => void;
+  /** Whether the part that the same request has restored from other content needs no confirmation. */
+  readonly startsOver: boolean;
   /** The copy is encrypted to these secret keys. */
   readonly identity?: readonly string[] | undefined;
 }
@@ -77,14 +79,16 @@ export const hasData = async (
 export async function replacementOf(
   { client, signal, backup }: Restoring,
   status: RestoreStatus,
+  { request }: RestoreNote,
   rules: ReplaceRules,
 ): Promise<Replacement | null> {
   const { stage, keys, databases, libraries } = status;
   const current = { keys, databases, libraries };
-  if (stage === 'partial')
-    return [status.backup, noteIn(status)?.backup].includes(backup.head.id)
-      ? null
-      : { current, keepIn: null };
+  if (stage === 'partial') {
+    const earlier = noteIn(status);
+    const isResumed = [status.backup, earlier?.backup].includes(backup.head.id);
+    return isResumed || (rules.startsOver && earlier?.request === request) ? null : { current, keepIn: null };
+  }
   if (!(await hasData(client, status, signal))) return null;
   if (status.isImporting) throw invalid(IMPORT_RUNNING);
   return { current, keepIn: rules.findKeepDirectory() };
@@ -100,7 +104,7 @@ export function clearCluster(
   const note = { ...request, backup: backup.head.id };
   const attempt = async (earlierAttempts: number): Promise<RestoreStatus | false> => {
     const status = (await restoreStatusOf(client, signal)) as RestoreStatus;
-    const replacement = await replacementOf(restoring, status, rules);
+    const replacement = await replacementOf(restoring, status, request, rules);
     if (replacement !== null) await rules.confirm(replacement, restoring);
     if (replacement?.keepIn != null) {
       await copyAndClear(restoring, replacement.keepIn, status, note, rules);

@@ -44,5 +44,5 @@ export const adviceOf =
     const apart = `to bring the earlier keys back into an empty database, ${intoOther(database, target)}`;
     return queue === null
       ? `${choices}; ${apart}`
-      : `${apart}, and requeue the jobs from there (docs/recovery.md); bring the other keys back in place, each with its own --prefix; if it is no queue, add --allow-mixing`;
+      : `${apart}, and requeue the jobs from there (docs/recovery.md#applications-have-written-since); bring the other keys back in place, each with its own --prefix; if it is no queue, add --allow-mixing`;
   };

@@ -2,7 +2,7 @@
  * Finds the cluster's continuous backup. The cluster knows its location, and commands copy that to the directory of their context,
  * for the day on which all servers are lost.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { backupFactsOf, type BackupFacts } from '../../backup/cluster-notes.ts';
 import { isUrl, localDirectoryOf } from '../../backup/storage/location.ts';
@@ -73,7 +73,9 @@ export async function findOwnBackup(
       `the location that the backup has reported contains special characters: if you trust it, specify ${shown(location)}`,
     );
   const local = await localDirectoryOf(location);
-  if (local !== null || isUrl(location)) return local ?? location;
+  // Every container of the image has an empty directory of that name.
+  if (local !== null && readdirSync(local).length > 0) return local;
+  if (isUrl(location)) return local ?? location;
   throw invalid(
     `the continuous backup is in ${location}, which this user cannot read on this machine: run the command where the backup runs, or specify ssh://<host>${location}`,
   );

@@ -21,6 +21,7 @@ import { replacementLines } from './restore-report.ts';
 
 export interface ReplacingOptions extends ServerOptions {
   readonly yes?: true;
+  readonly startOver?: true;
   readonly keepIn?: string;
   readonly dryRun?: true;
   readonly quiet?: true;
@@ -64,6 +65,10 @@ export class Replacing implements ReplaceRules {
 
   #findVolume(): string | null {
     return volumeOf(findConfig(this.#options, process.env), process.env);
+  }
+
+  get startsOver(): boolean {
+    return this.#options.startOver === true;
   }
 
   requireConfirmable(keys: number): void {

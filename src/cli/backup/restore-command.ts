@@ -91,6 +91,12 @@ export function registerRestore(program: Command, session: ClientSession): void 
     )
     .addOption(new Option('--dry-run', 'report what would change, and change nothing').conflicts('discard'))
     .addOption(identityOption())
+    .addOption(
+      new Option(
+        '--start-over',
+        'if this command was interrupted and its file has changed since, replace what it has restored',
+      ).conflicts(['discard', 'prefix', 'db']),
+    )
     .option('--discard', 'abandon an interrupted restore and delete what it has restored')
     .option('-q, --quiet', 'print only errors and warnings')
     .addOption(jsonOption().conflicts('discard'))

@@ -42,8 +42,8 @@ function hasLearner(observation: Observation): boolean {
   );
 }
 
-const lacksReplicas = ({ servers }: Observation): boolean =>
-  servers.some((row) => row.up && row.voters.length + row.learners.length <= (row.replicasExpected ?? 0));
+const expectingReplicas = ({ servers }: Observation): number | undefined =>
+  servers.find((row) => row.up && row.voters.length + row.learners.length <= (row.replicasExpected ?? 0))?.id;
 
 /** One thing that the wait is for. Its `kind` stays the same while the numbers in its text change. */
 interface Obstacle {
@@ -58,8 +58,11 @@ function obstacleIn(observation: Observation): Obstacle | null {
   const problem = findProblems(observation).find(
     ({ code, severity }) => severity === 'critical' || UNSETTLED.has(code),
   );
-  if (problem === undefined && lacksReplicas(observation))
-    return plainObstacle('a replica of KVRAFT_REPLICAS has yet to join');
+  const primary = expectingReplicas(observation);
+  if (problem === undefined && primary !== undefined)
+    return plainObstacle(
+      `a replica of KVRAFT_REPLICAS has yet to join: start it, or lower that variable on server ${primary}`,
+    );
   if (problem === undefined)
     return hasLearner(observation) ? plainObstacle('a server has yet to get its vote') : null;
   const { code, servers, summary, nextStep } = problem;

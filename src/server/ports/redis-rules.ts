@@ -132,7 +132,14 @@ export class PortRules implements RedisRules {
     const blocks = this.#isRedisLogin(login) ? blocksOf(request) : [];
     const names = blocks.flatMap(({ commands }) => commands.map(([name]) => option(name)));
     // The state machine knows only the cluster's names, so a script could call what this server's own file hides.
-    if (blocks.some(usesScripts)) names.push(...(this.#settings.replication.ownRules?.renamed.keys() ?? []));
+    const ownNames = blocks.some(usesScripts)
+      ? [...(this.#settings.replication.ownRules?.renamed.keys() ?? [])]
+      : [];
+    if (ownNames.some((name) => this.#isRenamed(user, name)))
+      return denied(
+        user,
+        "run scripts at this server, whose users or rename-command differ from its primary's",
+      );
     const renamed = names.find((name) => this.#isRenamed(user, name));
     if (renamed !== undefined) return denied(user, `run ${renamed}, which rename-command hides`);
     // Such a server can have outdated data, or be about to give it up.

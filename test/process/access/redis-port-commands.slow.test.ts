@@ -252,6 +252,10 @@ test('rename-command and min-replicas-to-write hold for an administrator', async
   assert.match(await run('--rename-command REPLCONF hidden', 'redis get a'), /not allowed to use/);
 
   const [primary, replica] = (await startReplicas(t, 2)) as [Member, Member];
+  await restart(replica, (flags) => [...flags, '--rename-command', 'FLUSHALL', 'hidden']);
+  await untilReply(replica, 'GET started', 'yes');
+  const script = await remotely(addressOf(replica), ['redis', 'eval_ro', 'return 1', '0']).ended();
+  assert.match(script.stderr, /not allowed to run scripts at this server/);
   await replica.process.stop();
   await restart(primary, (flags) => [...flags, '--min-replicas-to-write', '1']);
   await untilReply(primary, 'SET a 1', /^NOREPLICAS/);

@@ -23,17 +23,13 @@ const RECOVERY = 'docs/recovery.md';
 const WAIT_MS = 120_000;
 const PASSWORD = 'the-old-password';
 
-const linesOf = (wanted: RegExp): string[] => procedure(wanted).trim().split('\n');
+const linesOf = (wanted: RegExp, values = {}): string[] => procedure(wanted, values).trim().split('\n');
 
 const swap = linesOf(/^sudo kvraft install --redis\n/).map((line) => `ssh 10.0.0.10 ${line}`);
 const cluster3 = linesOf(/^kvraft adopt 10/);
 const finish = linesOf(/^kvraft adopt --finish\n/);
-const replacement = [
-  'kvraft member replace 0 10.0.0.13',
-  'tar -cC kvraft-cluster/server-0 . | ssh 10.0.0.13 sudo kvraft install -',
-  'kvraft status --wait 1h',
-];
-const preview = 'kvraft undo --flush --dry-run';
+const replacement = linesOf(/member replace/, { 'replace 1': 'replace 0', 'server-1': 'server-0' });
+const preview = procedure(/^kvraft undo --flush --dry-run\n/).trim();
 
 const withSentinels = `const password = '${PASSWORD}';
 const connection = {

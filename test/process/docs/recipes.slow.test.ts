@@ -173,52 +173,30 @@ describe('the recipes', () => {
   });
 });
 
-/** The native equivalents of the common commands of other stores. */
-const equivalents = {
-  Redis: [
-    'kvraft put greeting hello',
-    'kvraft get greeting',
-    'kvraft getset greeting hi',
-    'kvraft put session:1 Ada --ttl 60s',
-    'kvraft put session:2 Bob --if-absent',
-    'kvraft get session:1 --json',
-    'kvraft touch session:1 5m',
-    'kvraft touch session:1 never',
-    'kvraft range session: --keys-only',
-    'kvraft watch session:',
-    'kvraft incr visits 5',
-    'kvraft append log line',
-    'kvraft delete greeting',
-    'kvraft lock report:lock ./report.sh',
-    'kvraft status',
-  ],
-  etcd: [
-    'kvraft put greeting hello',
-    'kvraft get greeting',
-    'kvraft cas greeting 1 hi',
-    'kvraft put users/1 Ada --ttl 60s',
-    'kvraft range users/',
-    'kvraft watch users/',
-    'kvraft watch users/ --from-version 2',
-    'kvraft delete greeting',
-    'kvraft lock jobs/report ./report.sh',
-    'kvraft backup backup.kvb',
-    'kvraft status',
-  ],
-  Consul: [
-    'kvraft put greeting hello',
-    'kvraft get greeting',
-    'kvraft cas greeting 1 hi',
-    'kvraft put users/1 Ada',
-    'kvraft range users/',
-    'kvraft watch users/',
-    'kvraft delete greeting',
-    'kvraft lock jobs/report ./report.sh',
-    'kvraft export backup.jsonl',
-    'kvraft load backup.json',
-    'kvraft status',
-  ],
-};
+/** The native equivalents of the common commands of Redis, etcd and Consul. */
+const commands = [
+  'kvraft put greeting hello',
+  'kvraft get greeting',
+  'kvraft cas greeting 1 hello',
+  'kvraft getset greeting hi',
+  'kvraft put session:1 Ada --ttl 60s',
+  'kvraft put session:2 Bob --if-absent',
+  'kvraft get session:1 --json',
+  'kvraft touch session:1 5m',
+  'kvraft touch session:1 never',
+  'kvraft range session: --keys-only',
+  'kvraft range session:1',
+  'kvraft watch session:',
+  'kvraft watch session: --from-version 2',
+  'kvraft incr visits 5',
+  'kvraft append log line',
+  'kvraft delete greeting',
+  'kvraft lock report:lock ./report.sh',
+  'kvraft backup backup.kvb',
+  'kvraft export backup.jsonl',
+  'kvraft load backup.json',
+  'kvraft status',
+];
 
 /** The expected output of those commands whose output is deterministic. */
 const printed: Readonly<Record<string, string | RegExp>> = {
@@ -226,38 +204,35 @@ const printed: Readonly<Record<string, string | RegExp>> = {
   'kvraft getset greeting hi': 'hello',
   'kvraft get session:1 --json': /"ttl":/,
   'kvraft range session: --keys-only': 'session:1\nsession:2\n',
-  'kvraft watch session:': 'put\t3\tsession:1\tAda\n',
+  'kvraft watch session:': 'put\t4\tsession:1\tAda\n',
   'kvraft incr visits 5': '5\n',
   'kvraft lock report:lock ./report.sh': 'a report\n',
-  'kvraft lock jobs/report ./report.sh': 'a report\n',
-  'kvraft range users/': 'users/1\tAda\n',
-  'kvraft watch users/': 'put\t3\tusers/1\tAda\n',
-  'kvraft watch users/ --from-version 2': 'put\t3\tusers/1\tAda\n',
+  'kvraft range session:1': 'session:1\tAda\n',
+  'kvraft watch session: --from-version 2': 'put\t4\tsession:1\tAda\n',
 };
 
-for (const [system, commands] of Object.entries(equivalents))
-  test(`the native equivalents of ${system} commands work`, async () => {
-    const cluster = await ProcessCluster.create(1);
-    try {
-      cluster.startAll();
-      await cluster.leader();
-      const script = join(cluster.folder, 'report.sh');
-      writeFileSync(script, '#!/bin/sh\necho a report\n');
-      chmodSync(script, 0o755);
-      const consulExport = [{ key: 'imported', flags: 0, value: btoa('from Consul') }];
-      writeFileSync(join(cluster.folder, 'backup.json'), JSON.stringify(consulExport, null, '\t'));
-      for (const command of commands) {
-        const [, ...args] = command.split(' ');
-        // A watch would run forever, so print one past change and exit.
-        if (args[0] === 'watch') args.push('--count', '1');
-        if (args[0] === 'watch' && !args.includes('--from-version')) args.push('--from-version', '1');
-        const { code, stdout, stderr } = await kvraftIn({ cwd: cluster.folder }, ...args);
-        assert.equal(code, 0, `${command}: ${stderr}`);
-        const expected = printed[command];
-        if (expected instanceof RegExp) assert.match(stdout, expected, command);
-        else if (expected !== undefined) assert.equal(stdout, expected, command);
-      }
-    } finally {
-      await cluster[Symbol.asyncDispose]();
+test('the native equivalents of common commands work', async () => {
+  const cluster = await ProcessCluster.create(1);
+  try {
+    cluster.startAll();
+    await cluster.leader();
+    const script = join(cluster.folder, 'report.sh');
+    writeFileSync(script, '#!/bin/sh\necho a report\n');
+    chmodSync(script, 0o755);
+    const consulExport = [{ key: 'imported', flags: 0, value: btoa('from Consul') }];
+    writeFileSync(join(cluster.folder, 'backup.json'), JSON.stringify(consulExport, null, '\t'));
+    for (const command of commands) {
+      const [, ...args] = command.split(' ');
+      // A watch would run forever, so print one past change and exit.
+      if (args[0] === 'watch') args.push('--count', '1');
+      if (args[0] === 'watch' && !args.includes('--from-version')) args.push('--from-version', '1');
+      const { code, stdout, stderr } = await kvraftIn({ cwd: cluster.folder }, ...args);
+      assert.equal(code, 0, `${command}: ${stderr}`);
+      const expected = printed[command];
+      if (expected instanceof RegExp) assert.match(stdout, expected, command);
+      else if (expected !== undefined) assert.equal(stdout, expected, command);
     }
-  });
+  } finally {
+    await cluster[Symbol.asyncDispose]();
+  }
+});

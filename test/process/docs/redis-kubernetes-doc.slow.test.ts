@@ -178,7 +178,7 @@ describe('docs/redis-kubernetes.md', { skip }, () => {
         --set redis.secretName=kvraft-credentials --show-only=templates/redis.yaml | kubectl apply --filename -`,
     );
     await kubelet.until('the second Job has finished', () =>
-      loadersIn(namespace).some((pod) => pod !== loader && pod.log.includes('already has its data')),
+      loadersIn(namespace).some((pod) => pod !== loader && pod.log.includes('nothing is loaded')),
     );
     assert.equal(await ask(as('default'), 'DBSIZE'), 0);
 
@@ -223,7 +223,7 @@ describe('docs/redis-kubernetes.md', { skip }, () => {
         --set redis.initialData.url=${url},redis.initialData.secretName=redis --show-only=templates/redis.yaml | kubectl apply --filename -`,
     );
     await kubelet.until('the second Job has finished', () =>
-      loadersIn(namespace).some(({ log }) => log.includes('already has its data')),
+      loadersIn(namespace).some(({ log }) => log.includes('nothing is loaded')),
     );
     assert.equal(await ask(login, 'GET', 'origin'), 'kvraft');
   });

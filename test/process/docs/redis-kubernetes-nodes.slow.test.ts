@@ -113,6 +113,10 @@ describe('docs/redis-kubernetes.md on real nodes', { skip }, () => {
     application.start(login);
     await application.progress('after the undo');
     assert.match(await cluster.shell('kubectl exec kvraft-0 -- kvraft status'), / in \/backups\b/);
+    await assert.rejects(
+      cluster.shell('kubectl exec kvraft-0 -- kvraft backup list'),
+      /where the backup runs/,
+    );
   });
 
   test('all volumes are lost, and the backup restores every job up to a second', async () => {

@@ -4,7 +4,15 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../root.ts';
 
-const PAGES = ['production', 'operations', 'security', 'upgrading', 'redis-server', 'redis-migration'];
+const PAGES = [
+  'production',
+  'operations',
+  'security',
+  'upgrading',
+  'redis-server',
+  'redis-migration',
+  'recovery',
+];
 
 /** Includes the blocks inside of lists. */
 const blocks = PAGES.flatMap((page) =>

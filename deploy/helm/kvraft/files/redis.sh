@@ -90,12 +90,11 @@ is_needed() {
 # Delays the stop of a server. The argument is the name of the Service, which is gone after an uninstallation.
 before_stop() {
   # The server keeps serving until the Service has stopped routing to it.
-  sleep 5 &
+  sleep 5
   while is_needed && getent hosts "$1" >/dev/null; do
     echo 'cannot stop yet: the cluster would lose its quorum; repair or delete the pod that is down' >/proc/1/fd/2
     sleep 5
   done
-  wait
 }
 
 # Copies a running Redis to $COPY/dump.rdb, through a server of its own. A failure thus leaves no keys in the cluster.
@@ -126,13 +125,13 @@ load() {
   source=$1
   shift
   if [ "$state" = used ]; then
-    echo 'the cluster already has its data' >&2
+    echo 'the cluster has had other data, so nothing is loaded' >&2
   elif [ "$source" = file ]; then
-    kvraft restore "$@"
+    kvraft restore --start-over "$@"
   else
-    # An interrupted restore resumes with the same file.
+    # An interrupted restore resumes with the same file. A new pod has to make another one.
     [ -f "$COPY/dump.rdb" ] || copy_redis "$@"
-    kvraft restore "$COPY/dump.rdb"
+    kvraft restore --start-over "$COPY/dump.rdb"
   fi
 }
 

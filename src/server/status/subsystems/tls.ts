@@ -65,7 +65,7 @@ export const hasExpiredCertificate = (row: MemberRow<object>): boolean =>
 
 const RENEWALS = {
   cert: 'renew it and replace the file; after `kvraft init --secure`, run `kvraft cert renew`',
-  ca: 'after `kvraft init --secure`, run `kvraft cert rotate-ca`; otherwise see docs/security.md#tls',
+  ca: 'after `kvraft init --secure`, run `kvraft cert rotate-ca`; otherwise see docs/security.md#your-own-ca',
 };
 
 const TLS_STEPS = {
