@@ -113,7 +113,7 @@ async function findFlush(client: Client, { db, json }: FlushOptions, signal: Abo
   reporter.notice(`found ${flushText(latest)}`);
   const largest = largestOf(earlier.filter(({ keys }) => keys > latest.keys).reverse());
   const describe = (flush: Flush): string =>
-    `${flushText(flush)}; to undo that one, run kvraft undo --flush ${selectorOf(flush, db)}`;
+    `${flushText(flush)}; to undo that one, repeat this command with ${selectorOf(flush, db)}`;
   for (const flush of earlier.filter((each) => each !== largest).slice(0, EARLIER_SHOWN_MAX))
     reporter.notice(`before it: ${describe(flush)}`);
   if (largest !== undefined) reporter.notice(`warning: an earlier flush was larger: ${describe(largest)}`);

@@ -217,7 +217,7 @@ test('after a flush', async (t) => {
     await redis.select(0);
     assert.match(
       (await run('undo', '--flush', '--db', '2')).stderr,
-      new RegExp(`warning: an earlier flush was larger: .* use --to ${large}\n`),
+      new RegExp(`warning: an earlier flush was larger: .* repeat this command with --to ${large}\n`),
     );
   });
 
