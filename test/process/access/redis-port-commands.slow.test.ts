@@ -217,7 +217,7 @@ test("a replica's own users apply too", async (t) => {
   );
   const replica = await withHttp(t, [
     ...replicaFlags(primary.service),
-    ...'--user ops on >pw ~* +@read +info'.split(' '),
+    ...'--user ops on >pw ~* +@read +info --rename-command FLUSHALL hidden'.split(' '),
   ]);
   await untilReply(replica, 'SET kept 1', 'OK');
   const statuses = async (path: string): Promise<string> =>
@@ -230,6 +230,9 @@ test("a replica's own users apply too", async (t) => {
     ).join();
   assert.equal(await statuses('/v1/keys/redis/0/kept'), '200,403,401');
   assert.equal(await statuses('/metrics'), '200,200,401');
+  const body = JSON.stringify({ commands: [['EVAL', "return redis.call('flushall')", '0']] });
+  const script = await replica.request(`default:${PASSWORD}`, '/v1/redis', { method: 'POST', body });
+  assert.match(await script.text(), /not allowed to run scripts at this server/);
 });
 
 test('rename-command and min-replicas-to-write hold for an administrator', async (t) => {
@@ -252,10 +255,6 @@ test('rename-command and min-replicas-to-write hold for an administrator', async
   assert.match(await run('--rename-command REPLCONF hidden', 'redis get a'), /not allowed to use/);
 
   const [primary, replica] = (await startReplicas(t, 2)) as [Member, Member];
-  await restart(replica, (flags) => [...flags, '--rename-command', 'FLUSHALL', 'hidden']);
-  await untilReply(replica, 'GET started', 'yes');
-  const script = await remotely(addressOf(replica), ['redis', 'eval_ro', 'return 1', '0']).ended();
-  assert.match(script.stderr, /not allowed to run scripts at this server/);
   await replica.process.stop();
   await restart(primary, (flags) => [...flags, '--min-replicas-to-write', '1']);
   await untilReply(primary, 'SET a 1', /^NOREPLICAS/);
