@@ -105,7 +105,12 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       const tokens = await createTokens(cluster);
       const { folder: cwd } = cluster;
       // The value makes it a sliced command.
-      const request = ['XADD', 'jobs\u001b[2J', `${POISON}-1`, ...Array(12).fill('x'.repeat(120_000))];
+      const request = [
+        'XADD',
+        'jobs\u001b[2J',
+        `${POISON.padStart(20, '0')}-1`,
+        ...Array(12).fill('x'.repeat(120_000)),
+      ];
       const pids = (): string => cluster.ids.map((id) => cluster.pid(id)).join();
       const before = pids();
       using client = commandIn({ cwd, env: asAdmin }, 'redis', '--timeout', '2m', ...request);

@@ -1,6 +1,7 @@
 /**
  * A preload that plants a bug in the parsing of one number, which only the state machine does: in an increment of a key with
- * that value, and in XADD with that id. `PLANTED_BUG` names the effect.
+ * that value, and in XADD with that id and enough leading zeros to need a BigInt.
+ * `PLANTED_BUG` names the effect.
  */
 const effects: Readonly<Record<string, () => void>> = {
   exception() {
@@ -18,8 +19,8 @@ const effects: Readonly<Record<string, () => void>> = {
 const effect = effects[process.env['PLANTED_BUG'] ?? ''];
 
 globalThis.BigInt = new Proxy(BigInt, {
-  apply(original, _, [value]: [string]) {
-    if (value === process.env['PLANTED_NUMBER']) effect?.();
+  apply(original, _, [value]: [string | number]) {
+    if (typeof value === 'string' && value.replace(/^0+/, '') === process.env['PLANTED_NUMBER']) effect?.();
     return original(value);
   },
 });
