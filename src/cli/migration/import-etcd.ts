@@ -27,7 +27,7 @@ export function registerImportEtcd(parent: Command): void {
     .addHelpText(
       'after',
       '\nWait for the message "following etcd", switch all programs that share keys\ntogether, then stop the import with Ctrl-C.' +
-        '\nIf etcd requires authentication, enable it here first, so that the copy is protected.\nUsers are copied without passwords: set them with kvraft user password <name>.',
+        '\nIf etcd requires authentication, enable it here first, to protect the copy.\nUsers are copied without passwords: set them with kvraft user password <name>.',
     )
     .action(async (endpoints: string, options: ImportOptions) => {
       const reporter = createReporter({}, '');

@@ -7,6 +7,7 @@ import { KvraftError } from '../../common/errors.ts';
 import { hostOptions } from '../../common/host-options.ts';
 import { addressText, type ServerAddress } from '../../client/address.ts';
 import { encodeHello, RPC_PREAMBLE, RPC_VERSION } from '../../api/rpc/rpc-handshake.ts';
+import { timerDelay } from '../../base/node-clock.ts';
 import { namesTlsFault } from '../../common/tls/tls-faults.ts';
 import { outgoingTls, type TlsMode } from '../../common/tls/tls-mode.ts';
 import type { Impatience } from '../../replication/net/tcp-sockets.ts';
@@ -154,7 +155,7 @@ function probe<T>(
 ): Promise<T> {
   return new Promise<T>((resolve) => {
     listen(resolve);
-    socket.setTimeout(timeoutMs, () => resolve(fallback));
+    socket.setTimeout(timerDelay(timeoutMs), () => resolve(fallback));
     socket.on('error', () => undefined).once('close', () => resolve(fallback));
   }).finally(() => socket.destroy());
 }
