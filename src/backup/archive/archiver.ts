@@ -35,6 +35,7 @@ const REPLAYED_BYTES_MIN = 64 * 1024 * 1024;
 
 const COLLECTION_FAILED = 'the removal of old backups failed';
 const LOG_FAILED = 'the log is not being backed up, retrying';
+const REPLACED = 'the cluster has been replaced';
 const REPORT_FAILED = 'the cluster did not record the progress of the backup';
 
 export interface ArchiverOptions {
@@ -390,8 +391,7 @@ export class Archiver {
   async #takeSnapshot(writer: TimelineWriter): Promise<void> {
     const { connect, signal, reporter } = this.#options;
     await using feed = await connect(signal);
-    if (feed.clusterId !== writer.id.clusterId)
-      throw new KvraftError('WRONG_CLUSTER', 'the cluster has been replaced');
+    if (feed.clusterId !== writer.id.clusterId) throw new KvraftError('WRONG_CLUSTER', REPLACED);
     const name = await feed.readSnapshot((snapshot, chunks) => writer.writeSnapshot(snapshot, chunks));
     reporter.info(`stored the snapshot ${this.#options.writer.storage.prefix}${name}`);
   }
@@ -436,7 +436,9 @@ export class Archiver {
     if (this.#options.signal.aborted || nowMs - (this.#warnedMs.get(failure) ?? -Infinity) < MINUTE_MS)
       return;
     this.#warnedMs.set(failure, nowMs);
-    this.#options.reporter.warn(`${failure}: ${messageOf(error)}`);
+    // The client's own advice, to create a new client, is what the next attempt does.
+    const cause = hasCode(error, 'WRONG_CLUSTER') ? REPLACED : messageOf(error);
+    this.#options.reporter.warn(`${failure}: ${cause}`);
   }
 }
 
