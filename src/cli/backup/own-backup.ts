@@ -73,9 +73,9 @@ export async function findOwnBackup(
       `the location that the backup has reported contains special characters: if you trust it, specify ${shown(location)}`,
     );
   const local = await localDirectoryOf(location);
+  if (isUrl(location)) return local ?? location;
   // Every container of the image has an empty directory of that name.
   if (local !== null && readdirSync(local).length > 0) return local;
-  if (isUrl(location)) return local ?? location;
   throw invalid(
     `the continuous backup is in ${location}, which this user cannot read on this machine: run the command where the backup runs, or specify ssh://<host>${location}`,
   );

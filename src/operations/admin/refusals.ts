@@ -53,13 +53,8 @@ export async function refusalIn(
   if (ofTls !== undefined)
     return `${ofTls.replace(' is unreachable:', ':')}; to choose the TLS files, ${tlsAdvice}`;
   if (failure.includes('cluster secret')) return `${failure}; to choose the secret, ${SECRET_ADVICE}`;
-  if (!usesTls && SILENT.test(failure)) {
-    const [redis] = (
-      await Promise.all(addresses.map(async (each) => ((await isOnlyRedis(each)) ? [each] : [])))
-    ).flat();
-    if (redis !== undefined)
-      return `the server at ${addressText(redis)} speaks only the Redis protocol: name a kvraft redis-server of version 0.7 or later, or a ClientPort`;
-  }
+  const ofRedis = !usesTls && SILENT.test(failure) ? await firstFinding(addresses, diagnoseRedis) : null;
+  if (ofRedis !== null) return ofRedis;
   if (!CLOSED.test(failure)) return null;
   const diagnose = async (address: ServerAddress): Promise<string | null> => {
     const server = `the server at ${addressText(address)}`;
@@ -70,8 +65,19 @@ export async function refusalIn(
       ? `${server} did not accept the client certificate: ${tlsAdvice}`
       : null;
   };
-  return (await Promise.all(addresses.map(diagnose))).find((refusal) => refusal !== null) ?? null;
+  return firstFinding(addresses, diagnose);
 }
+
+const firstFinding = async (
+  addresses: readonly ServerAddress[],
+  diagnose: (address: ServerAddress) => Promise<string | null>,
+): Promise<string | null> =>
+  (await Promise.all(addresses.map(diagnose))).find((refusal) => refusal !== null) ?? null;
+
+const diagnoseRedis = async (address: ServerAddress): Promise<string | null> =>
+  (await isOnlyRedis(address))
+    ? `the server at ${addressText(address)} speaks only the Redis protocol: name a kvraft redis-server of version 0.7 or later, or a ClientPort`
+    : null;
 
 /** Returns an `INVALID_CONFIG` error in place of an `UNREACHABLE` one that is a refusal. Other errors are returned unchanged. */
 export async function explainRefusal(error: unknown, attempt: Attempt): Promise<unknown> {

@@ -42,9 +42,6 @@ function hasLearner(observation: Observation): boolean {
   );
 }
 
-const expectingReplicas = ({ servers }: Observation): number | undefined =>
-  servers.find((row) => row.up && row.voters.length + row.learners.length <= (row.replicasExpected ?? 0))?.id;
-
 /** One thing that the wait is for. Its `kind` stays the same while the numbers in its text change. */
 interface Obstacle {
   readonly kind: string;
@@ -53,18 +50,23 @@ interface Obstacle {
 
 const plainObstacle = (text: string): Obstacle => ({ kind: text, text });
 
+function awaitedMember(observation: Observation): Obstacle | null {
+  const primary = observation.servers.find(
+    (row) => row.up && row.voters.length + row.learners.length <= (row.replicasExpected ?? 0),
+  );
+  if (primary !== undefined)
+    return plainObstacle(
+      `a replica of KVRAFT_REPLICAS has yet to join: start it, or lower that variable on server ${primary.id}`,
+    );
+  return hasLearner(observation) ? plainObstacle('a server has yet to get its vote') : null;
+}
+
 /** The most severe reason why a cluster is not settled, or null. */
 function obstacleIn(observation: Observation): Obstacle | null {
   const problem = findProblems(observation).find(
     ({ code, severity }) => severity === 'critical' || UNSETTLED.has(code),
   );
-  const primary = expectingReplicas(observation);
-  if (problem === undefined && primary !== undefined)
-    return plainObstacle(
-      `a replica of KVRAFT_REPLICAS has yet to join: start it, or lower that variable on server ${primary}`,
-    );
-  if (problem === undefined)
-    return hasLearner(observation) ? plainObstacle('a server has yet to get its vote') : null;
+  if (problem === undefined) return awaitedMember(observation);
   const { code, servers, summary, nextStep } = problem;
   return { kind: `${code} ${servers.join()}`, text: `${summary}; next: ${nextStep}` };
 }

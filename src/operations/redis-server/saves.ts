@@ -124,7 +124,8 @@ export class Saves implements Snapshots {
     };
     this.#rules = translation.saveRules;
     this.#isAppendOnly = translation.files.isAppendOnly;
-    this.#noteSettings(this.#isAppendOnly);
+    this.#noteSettings();
+    if (this.#isAppendOnly) this.#warnOfAppendOnly();
     this.#savedVersion = volume.record.version;
     this.#savedMs = clock.monotonicMs();
     this.lastSaveS = Math.floor(clock.wallMs() / 1_000);
@@ -149,7 +150,8 @@ export class Saves implements Snapshots {
     const isNew = isOn && !this.#isAppendOnly;
     if (isNew) this.rewrite();
     this.#isAppendOnly = isOn;
-    this.#noteSettings(isNew);
+    this.#noteSettings();
+    if (isNew) this.#warnOfAppendOnly();
   }
 
   get isLoading(): boolean {
@@ -288,12 +290,13 @@ export class Saves implements Snapshots {
     return this.#savedVersion === null ? Math.max(1, version) : version - this.#savedVersion;
   }
 
-  #noteSettings(startsAppendOnly = false): void {
-    const { logger } = this.#parts;
-    if (this.#appliedRules.length === 0) logger.forget('redis-dump');
-    if (!startsAppendOnly) return;
-    // Redis would keep this file current, so a backup job may copy it without sending a command.
-    logger.warn(
+  #noteSettings(): void {
+    if (this.#appliedRules.length === 0) this.#parts.logger.forget('redis-dump');
+  }
+
+  /** Redis would keep this file current, so a backup job may copy it without sending a command. */
+  #warnOfAppendOnly(): void {
+    this.#parts.logger.warn(
       {},
       'appendonly: every write is on disk, but only saves and BGREWRITEAOF update the append-only file: let a backup job send SAVE, and copy the snapshot',
     );

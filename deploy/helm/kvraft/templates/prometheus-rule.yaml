@@ -8,7 +8,7 @@
 {{- range .rules }}
 {{- $unknown = without $unknown .alert }}
 {{- if not (has .alert ($.Values.prometheusRule.disabled | default list)) }}
-{{- /* An aggregation drops these labels, by which Alertmanager routes and tells releases apart. */}}
+{{- /* An aggregation drops these labels, by which Alertmanager routes and distinguishes releases. */}}
 {{- $labels := merge (dict "job" $fullname "namespace" $.Release.Namespace) .labels }}
 {{- $rules = append $rules (merge (dict "expr" (replace "job=\"kvraft\"" $scope .expr) "labels" $labels) .) }}
 {{- end }}
