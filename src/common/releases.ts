@@ -17,7 +17,7 @@ export const OLDEST_RELEASE = 6;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 15;
+export const DRAFT: number = 0;
 
 /** The release that introduced each feature since `OLDEST_RELEASE`. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
