@@ -1,6 +1,12 @@
 import type { MissingServer } from '../../api/http/usage.ts';
 import { escapeBytes } from '../listeners/escaped-bytes.ts';
-import { causeOf, type SlowRequest, type Step } from '../../replication/replica/traces/slow-request.ts';
+import {
+  causeOf,
+  durationText,
+  LONG_RUNNING_MS,
+  type SlowRequest,
+  type Step,
+} from '../../replication/replica/traces/slow-request.ts';
 import type { Principal } from '../service/access/principal.ts';
 import { withoutSessionId } from '../../api/session-keys.ts';
 import { namedKey } from './top.ts';
@@ -50,9 +56,28 @@ export function joinRequests(responses: readonly ServerResponse<SlowAnswer>[]): 
         return atLeader === undefined ? request : joined(request, atLeader);
       }),
   );
+  const longRunning = whole.filter(({ executionMs = 0 }) => executionMs >= LONG_RUNNING_MS);
+  const explain = (request: SlowRequest): string => {
+    const ranMs = longRunning.find((other) => delays(other, request))?.executionMs;
+    return ranMs === undefined
+      ? causeOf(request)
+      : `it waited while another request ran for ${durationText(ranMs)}`;
+  };
   return [...whole, ...led.values()]
-    .map((request) => ({ ...request, cause: causeOf(request) }))
+    .map((request) => ({ ...request, cause: explain(request) }))
     .sort((a, b) => b.totalMs - a.totalMs);
+}
+
+/**
+ * Whether `running` has kept the server's thread busy for most of another request's time. That request's own steps would blame a disk or
+ * the network, because a sync or a message ends only when the thread notices it. A write runs on every server.
+ */
+function delays(running: SlowRequest, request: SlowRequest): boolean {
+  if (running === request || (running.kind === 'read' && running.server !== request.server)) return false;
+  const { at, steps, executionMs = 0 } = running;
+  const endMs = at + (steps.findLast(({ name }) => name === 'execution')?.toMs ?? 0);
+  const overlapMs = Math.min(endMs, request.at + request.totalMs) - Math.max(endMs - executionMs, request.at);
+  return overlapMs > request.totalMs / 2;
 }
 
 /**
