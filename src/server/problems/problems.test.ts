@@ -79,7 +79,7 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [cluster({ ...full, ...leaderless }), /=> fix the disks that reject/, 'disk-unwritable'],
     [
       primaryBackup(['down', { ...leaderless, waiting: 'only server 0' }], { waiting: 'only server 0' }),
-      /the view service is waiting: only server 0/,
+      /the view service is waiting: only server 0 .*`kvraft recover --help`/,
       'server-down',
     ],
   ],

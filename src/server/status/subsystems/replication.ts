@@ -269,7 +269,7 @@ export const problems = {
           diskStep(facts) ??
           (facts.engine === 'raft'
             ? "an election takes a few seconds; if this lasts, check that the servers can reach each other's peer ports (LogPort)"
-            : 'start a majority of the monitors, and the last primary or backup with its data'),
+            : 'start a majority of the monitors, and the last primary or backup with its data; if both are lost for good, see `kvraft recover --help`'),
       };
     }),
   },
@@ -300,7 +300,7 @@ export const problems = {
             servers: [row.id],
             summary: `${absenceOf('server', row)}; ${evidence}`,
             nextStep:
-              'check the network between this machine and it, and look in its log for an exhausted open-file limit or a certificate error',
+              'check the network between this machine and it, and whether its process is frozen; then look in its log for an exhausted open-file limit or a certificate error',
           };
         const hasQuorum = facts.leader !== undefined && !lacksQuorum(facts);
         const tolerance = hasQuorum ? `; ${describeCurrentTolerance(facts.servers, facts.engine)}` : '';
