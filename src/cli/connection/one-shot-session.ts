@@ -95,7 +95,9 @@ export async function connectBy(
     } catch (error) {
       if (!(error instanceof KvraftError && error.code === 'UNREACHABLE' && error.retryable)) throw error;
       connectTimeout -= SILENT_MS_MAX;
-      reportNotice(command, `retrying for up to ${connectTimeout / 1_000} s: ${error.message}`);
+      // Without a cause, no connection has failed: the first server is silent, and the others are still untried.
+      const reason = error.cause === undefined ? 'a server has not responded yet' : error.message;
+      reportNotice(command, `retrying for up to ${connectTimeout / 1_000} s: ${reason}`);
     }
   }
   return connectWithin(connectTimeout);

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer, type AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { Command, kvraft } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
@@ -51,6 +53,15 @@ test('a command reports an unreachable cluster promptly and continues once a ser
   cluster.startAll();
   assert.equal((await get.ended()).code, 1);
   assert.match(get.stderr, /key "key" not found/);
+});
+
+test('a command does not take one silent server for an unreachable cluster', async () => {
+  await using silent = createServer((socket) => socket.resume()).listen(0, '127.0.0.1');
+  await once(silent, 'listening');
+  const { port } = silent.address() as AddressInfo;
+  using get = new Command('get', 'key', '--servers', `127.0.0.1:${port}`, '--timeout', '60s');
+  await until('the command reports the wait', async () => get.stderr.includes('\n'));
+  assert.match(get.stderr, /^kvraft: retrying for up to 59 s: a server has not responded yet\n/);
 });
 
 test('an interrupted command dies by its signal, so that a calling script stops too', async () => {
