@@ -222,9 +222,10 @@ class Cluster {
   }
 
   #greeting(rows: readonly StatusRow[], leaderId: number): string {
-    const { servers, path } = this.#config;
+    const { servers, monitors, engine, path } = this.#config;
+    const title = engine === 'raft' ? 'leader' : 'primary';
     const lines = servers.map((server, at) => {
-      const note = noteOn(rows[at], leaderId);
+      const note = server.id === leaderId ? `  (${title})` : noteOn(rows[at]);
       return `  server ${server.id}  ${address(server)}${note}${furtherListeners(server, rows[at])}`;
     });
     const serving = servers.flatMap(({ hostname: host }, at) => {
@@ -232,8 +233,9 @@ class Cluster {
       return row?.up === true && serves(row) ? [{ host, listeners: row.listeners }] : [];
     });
     return [
-      `kvraft is running ${counted(servers.length, 'server')}, data in ${path}; server ${leaderId} is the leader.`,
+      `kvraft is running ${counted(servers.length, 'server')}, data in ${path}; server ${leaderId} is the ${title}.`,
       ...lines,
+      ...monitors.map(({ id, hostname, port }) => `  monitor ${id}  ${hostname}:${port}`),
       ...this.#unlistedVoters(rows),
       '',
       `You can connect to ${serving.length === servers.length ? 'any server' : 'the other servers'}. In another shell, try:`,
@@ -259,10 +261,9 @@ class Cluster {
 /** A server can serve clients once it knows the leader. */
 const serves = (row: StatusRow | undefined): boolean => row?.up === true && row.leaderId !== null;
 
-function noteOn(row: StatusRow | undefined, leaderId: number): string {
+function noteOn(row: StatusRow | undefined): string {
   if (row?.up !== true) return '  (not responding)';
-  if (!serves(row)) return `  (waiting ${row.waiting || 'for the leader'})`;
-  return row.id === leaderId ? `  (${row.role})` : '';
+  return serves(row) ? '' : `  (waiting ${row.waiting || 'for the leader'})`;
 }
 
 const address = ({ hostname, clientPort }: ServerConfig): string => `${hostname}:${clientPort}`;

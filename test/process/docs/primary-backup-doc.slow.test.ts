@@ -46,6 +46,10 @@ test('the local cluster from init keeps its data when the primary is killed', as
       assert.equal(cluster.process.exitCode, null, cluster.stderr);
       return cluster.stdout.includes('Ctrl-C');
     });
+    assert.match(
+      cluster.stdout,
+      /server \d is the primary\.\n(?: {2}server .*\n){3}(?: {2}monitor \d .*\n){3}/,
+    );
     const primary = await until('the backup is in sync', async () => {
       const { stdout } = await kvraftIn({ cwd }, 'status', '--json');
       const { servers, monitors } = JSON.parse(stdout) as {
