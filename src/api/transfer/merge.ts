@@ -63,7 +63,7 @@ export async function planMerge(merge: MergeCheck, keys: KeySource): Promise<Mer
     );
   if (key !== undefined && existing === undefined)
     return refused(
-      `of the earlier keys, ${missing.count} are missing, ${same.count} are unchanged and ${changed.count} now have a different value, such as ${quotedKey(key)}`,
+      `the cluster has a different value for ${counted(changed.count, 'earlier key')}, such as ${quotedKey(key)} (missing: ${missing.count}, unchanged: ${same.count})`,
       { key: check.changedQueue ?? key, queue: null },
     );
   if (check.changedQueue !== null)

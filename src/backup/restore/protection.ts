@@ -49,7 +49,7 @@ const OPEN =
 function notRestored(names: readonly string[]): string {
   const shown = `${names.slice(0, NAMES_SHOWN_MAX).join(', ')}${names.length > NAMES_SHOWN_MAX ? ', …' : ''}`;
   return (
-    `the users and roles of the backup are not restored, because this cluster has its own; it lacks ${counted(names.length, 'user')}: ` +
-    `${shown}. Create them again, or restore into a cluster without users and roles, or into one from kvraft init --secure --restore`
+    `the users and roles of the backup are not restored, because this cluster already had users or keys; it lacks ${counted(names.length, 'user')}: ` +
+    `${shown}. Create them again, or restore into a cluster without keys, users and roles, or into one from kvraft init --secure --restore`
   );
 }

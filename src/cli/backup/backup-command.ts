@@ -186,7 +186,9 @@ function registerVerbs(backup: Command, session: ClientSession): void {
   ).action((options: ChangeOptions, command: Command) =>
     session.run(command, (client, signal) =>
       runChange(options, async (change) => {
-        if (!stopsBefore(change, "stop reporting the backup's lag")) await discontinue(client, signal);
+        if (stopsBefore(change, "stop reporting the backup's lag")) return;
+        await discontinue(client, signal);
+        change.reporter.info("the cluster no longer reports the backup's lag");
       }),
     ),
   );
@@ -221,9 +223,10 @@ function checkOptions(file: string, options: BackupOptions): void {
     every === undefined && !continuous && (keep ?? keepDays) !== undefined,
     '--keep and --keep-days require --every',
   );
+  refuseIf(every !== undefined && verify, '--every cannot be used with --verify: use --verify-every');
   refuseIf(
-    every !== undefined && (verify ?? !(isS3 || isDirectory(file))),
-    `--every requires ${file} to be an existing directory or s3://bucket/path, and cannot be used with --verify`,
+    every !== undefined && !(isS3 || isDirectory(file)),
+    `--every requires ${file} to be an existing directory or s3://bucket/path`,
   );
   const { uploadEvery = UPLOAD_MS.min } = options;
   refuseIf(options.uploadEvery !== undefined && !continuous, '--upload-every requires --continuous');

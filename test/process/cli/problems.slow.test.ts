@@ -49,7 +49,7 @@ test('the cluster records the interval of scheduled backups, until they are disc
       )
     ).stdout;
   assert.match(await later(), /^warning \[backup-overdue\]\n.* is 3 hours old/m);
-  assert.equal((await run(cluster, 'backup', '--discontinue')).code, 0);
+  assert.match((await run(cluster, 'backup', 'discontinue')).stdout, /no longer reports/);
   assert.match(await later(), /^no problems found$/m);
 });
 

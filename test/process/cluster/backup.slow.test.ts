@@ -147,7 +147,10 @@ test('a prefix restore adds keys to a non-empty cluster, and replaces existing o
   assert.match(whole.stderr, /has 2 keys; to replace all its data, add --yes/);
   const asked = await run(cluster, 'restore', backup, '--prefix', 'key/10');
   assert.equal(asked.code, 1);
-  assert.match(asked.stderr, /1 now have a different value, such as "key\/100": nothing was restored/);
+  assert.match(
+    asked.stderr,
+    /a different value for 1 earlier key, such as "key\/100" \(.*\): nothing was restored/,
+  );
   assert.equal((await client.status()).keys, 2);
 
   const keep = ['--prefix', 'key/10', '--existing', 'keep'];
