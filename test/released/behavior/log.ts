@@ -14,12 +14,14 @@ export class RecordedLog {
   /** The version of users and roles that batches carry, and the id of their sender. */
   access: { readonly user: number; readonly version: number } | undefined;
   readonly #apply: Apply;
+  readonly #release: number;
   readonly #pauseMs: () => number;
   #index = 0;
 
-  /** `pauseMs` returns the log time between two entries. */
-  constructor(apply: Apply, pauseMs: () => number) {
-    this.#apply = apply;
+  /** `open` returns an empty state machine. `pauseMs` returns the log time between two entries. */
+  constructor(open: (release: number) => Apply, release: number, pauseMs: () => number) {
+    this.#apply = open(release);
+    this.#release = release;
     this.#pauseMs = pauseMs;
     this.setClock(0, true);
     this.append({ command: 'register' });
@@ -43,7 +45,7 @@ export class RecordedLog {
       this.stampMs += this.#pauseMs();
       this.#index++;
     }
-    const bytes = Buffer.from(encodeCommand(command));
+    const bytes = Buffer.from(encodeCommand(command, this.#release));
     const position = { stampMs: this.stampMs, beginsEntry, index: this.#index };
     const text = bytes.toString('latin1');
     const outcome = this.#apply(bytes, position.stampMs, beginsEntry, position.index);

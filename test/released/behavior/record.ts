@@ -50,7 +50,7 @@ class Log {
       hasOnlyIntegers: false,
       mistakes: 0.1,
     });
-    this.#log = new RecordedLog(open(release), () => this.#prng.below(10));
+    this.#log = new RecordedLog(open, release, () => this.#prng.below(10));
     this.#log.batch([this.#request(['sadd', 'pool', ...Array.from({ length: 120 }, (_, i) => String(i))])]);
   }
 
@@ -146,7 +146,7 @@ for (const [group, rows] of Object.entries(commandGroups))
     logs[`${group} commands with ${name} collections`] = log.steps;
   }
 for (const [name, write] of Object.entries(scenarios)) {
-  const log = new RecordedLog(open(release), () => 1);
+  const log = new RecordedLog(open, release, () => 1);
   write(log);
   logs[name] = log.steps;
 }

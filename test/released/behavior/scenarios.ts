@@ -4,6 +4,7 @@ import type { AccessChange } from '#dist/api/access-change.js';
 import type { Op } from '#dist/api/ops.js';
 import { IMPORT, IMPORTER_STATES } from '#dist/api/redis/import.js';
 import type { RedisRequest } from '#dist/api/redis/request.js';
+import type { RestorePreparation } from '#dist/api/restore-status.js';
 import { passwordSetOf } from '#dist/common/password-hash.js';
 import { AWAITING_RESTORE } from '#dist/state/access/access.js';
 import { StateBackup } from '#dist/state/backup/backup.js';
@@ -43,6 +44,18 @@ function run(log: RecordedLog, ...commands: (string | Words)[]): string {
 
 const change = (log: RecordedLog, change: AccessChange): void =>
   assert.match(log.batch([{ op: 'access', change }])[0] ?? '', /^ok/);
+
+/** Makes the first changes of users and roles. Later batches come from the server, which has all permissions. */
+function changeAccess(log: RecordedLog, changes: readonly AccessChange[]): void {
+  let version = 0;
+  for (const each of changes) {
+    change(log, each);
+    log.access = { user: SERVER, version: ++version };
+  }
+}
+
+const manage = (log: RecordedLog, command: ManagingCommand): string =>
+  log.append({ ...command, ...(log.access && { access: log.access.version }) }).join();
 
 /** Runs enough expire commands to finish the removals of these logs. */
 function expire(log: RecordedLog): void {
@@ -217,10 +230,7 @@ function denyCommands(log: RecordedLog): void {
     { action: 'set-user', user: 'root', roles: ['admin'], password },
     { action: 'switch', on: true },
   ];
-  for (const [at, each] of changes.entries()) {
-    change(log, each);
-    log.access = { user: SERVER, version: at + 1 };
-  }
+  changeAccess(log, changes);
   const origin = { ...ORIGIN, user: 'ada' };
   const commands =
     'set own 1; set other 1; incr own; object encoding own; get; flushdb; publish news a; ping; unknown';
@@ -413,24 +423,49 @@ function restoreUsers(
   own: readonly AccessChange[],
   saved = [...administrator('ada', 'a'), ENABLE],
 ): void {
-  const source = open();
-  new Client(source.machine).batch(
-    0,
+  changeAccess(log, own);
+  restore(
+    log,
     saved.map((each) => ({ op: 'access', change: each })),
   );
+}
+
+/** Restores the backup of a cluster that has executed these operations. */
+function restore(log: RecordedLog, saved: readonly Op[]): void {
+  const source = open();
+  new Client(source.machine).batch(0, saved);
   const blocks = new StateBackup(heldAt(source, 0));
-  for (const [at, each] of own.entries()) {
-    change(log, each);
-    log.access = { user: SERVER, version: at + 1 };
-  }
   const backup = 'ab'.repeat(16);
-  const send = (command: ManagingCommand): void =>
-    assert.deepEqual(log.append({ ...command, access: own.length }), ['restoring']);
+  const send = (command: ManagingCommand): void => assert.equal(manage(log, command), 'restoring');
   send({ command: 'restore-begin', backup, attempt: 1, version: 1_000, logTimeMs: 0 });
   let number = 0;
   for (let block = blocks.next(1); block !== null; block = blocks.next(1))
     send({ command: 'restore-block', backup, number: number++, block });
   send({ command: 'restore-end', backup, blocks: number });
+}
+
+function replaceData(log: RecordedLog): void {
+  const prepare = (step: RestorePreparation['step'], attempt: number): string =>
+    manage(log, { command: 'restore-prepare', step, attempt, after: 0, note: `attempt ${attempt}` });
+  const library = "#!lua name=earlier\nredis.register_function('earlier', function() return 1 end)";
+  log.batch([{ op: 'lease-grant', ttlMs: HOUR_MS }, put('leased', { lease: 1 })]);
+  run(log, repeat(300, "redis.call('rpush', 'l', i)"), ['function', 'load', library]);
+  change(log, { action: 'set-quota', prefix: 'redis/', keys: 5 });
+  changeAccess(log, administrator('grace', 'b'));
+  assert.equal(prepare('clear', 5), 'not-empty');
+  // The second hold is a late duplicate.
+  for (const step of ['hold', 'release', 'hold'] as const) prepare(step, 5);
+  assert.match(run(log, 'llen l'), /:300/);
+  for (const attempt of [6, 7]) prepare('hold', attempt);
+  assert.doesNotMatch(run(log, 'llen l'), /:300/);
+  assert.equal(prepare('clear', 6), 'other-restore');
+  assert.equal(prepare('clear', 7), 'restoring');
+  expire(log);
+  restore(log, [
+    put('redis/0/restored'),
+    ...administrator('ada', 'a').map((each) => ({ op: 'access' as const, change: each })),
+  ]);
+  assert.match(run(log, 'function list; dbsize; get restored'), /12/);
 }
 
 const restores: Scenarios = {
@@ -446,6 +481,7 @@ const restores: Scenarios = {
     log.batch([put('plain'), { op: 'delete', key: 'plain', version: 0 }]);
     restoreUsers(log, [...administrator('grace', 'a'), ENABLE]);
   },
+  'the steps of a restore that replaces data': replaceData,
 };
 
 function expireFields(log: RecordedLog): void {
@@ -483,6 +519,12 @@ function expireFields(log: RecordedLog): void {
     expire(log);
   }
   assert.match(run(log, 'exists relative absolute'), /:0/);
+  // So few fields remain that the expired ones are cut off in whole subtrees.
+  const expiring = "redis.call('hsetex', 'cut', 'px', 100, 'fields', 1, i, i)";
+  run(log, repeat(6_000, expiring), 'hpersist cut fields 2 1 3000');
+  log.stampMs += 100;
+  expire(log);
+  assert.match(read('cut'), /:2\r/);
 }
 
 function applyRules(log: RecordedLog): void {
@@ -501,13 +543,10 @@ function applyRules(log: RecordedLog): void {
     { action: 'set-user', user: 'root', roles: ['admin'], password },
     ENABLE,
   ];
-  for (const [at, each] of changes.entries()) {
-    change(log, each);
-    log.access = { user: SERVER, version: at + 1 };
-  }
+  changeAccess(log, changes);
   const commands =
     'set a:own 1; set other 1; get read:a; set read:a 1; set write:a 1; get write:a; incr a:own; object encoding a:own; fetch a:own; ' +
-    'keys *; scan 0; publish news.a a; publish other a; slowlog get; latency latest; save; flushdb';
+    'hgetex read:h fields 1 a; hgetex read:h persist fields 1 a; keys *; scan 0; publish news.a a; publish other a; slowlog get; latency latest; save; flushdb';
   const replies = ['ada', 'bob'].flatMap((user) =>
     commands.split('; ').flatMap((command) =>
       ['pcall', 'acl_check_cmd'].flatMap((call) => {
@@ -518,6 +557,7 @@ function applyRules(log: RecordedLog): void {
   );
   assert.match(replies[0] ?? '', /\+OK/);
   assert.match(replies[2] ?? '', /^ok \d+ -/);
+  log.batch([request([['function', 'flush']], { origin: { ...ORIGIN, user: 'ada' } })]);
 }
 
 function useFurtherDatabases(log: RecordedLog): void {
@@ -552,6 +592,8 @@ function limitChanges(log: RecordedLog): void {
   log.append({ command: 'expire', changeBytesMax: 2_000 });
   assert.match(log.batch([rewrite(200, 'refused')])[0] ?? '', /OOM/);
   assert.match(log.batch([rewrite(30, 'admitted'), rewrite(30, 'deferred')])[1] ?? '', /^deferred/);
+  const sets = Array.from({ length: 200 }, (_, i) => request([['SET', i, 'plain']]));
+  assert.match(log.batch(sets).at(-1) ?? '', /^deferred/);
   run(log, 'zpopmin z; zremrangebyscore z 50 250; del z');
   log.append({ command: 'expire', changeBytesMax: 0 });
   assert.doesNotMatch(log.batch([rewrite(200, 'admitted')])[0] ?? '', /OOM/);
@@ -589,7 +631,7 @@ function callFunctions(log: RecordedLog): void {
     redis.register_function('write', write)
     redis.register_function{function_name = 'waived', flags = {'allow-oom'}, callback = write}`;
   assert.match(run(log, ['function', 'load', library]), /counters/);
-  run(log, 'fcall count 0');
+  assert.match(run(log, 'fcall count 0'), /^ok \d+ -/);
   assert.match(run(log, 'fcall write 0; flushall; script flush; fcall write 0'), /:1/);
   for (const result of ['tostring(os.clock())', "redis.call('wait', 1, 0)", "redis.call('waitaof', 0, 0, 0)"])
     assert.match(run(log, ['eval', `return ${result}`, 0]), /^ok \d+ [^-]/);
@@ -607,6 +649,40 @@ function reportImport(log: RecordedLog): void {
     log.batch([block([IMPORT.apply, 'first', state, 'a fault']), block([IMPORT.status])]);
   log.batch([block([IMPORT.begin, 'second', 0]), block([IMPORT.apply, 'first', 'working', ''])]);
   log.batch([block([IMPORT.apply, 'second', 'working', '']), block([IMPORT.end, 'second'])]);
+}
+
+function changeQuotasIfUnchanged(log: RecordedLog): void {
+  const attempt = (change: AccessChange): string => log.batch([{ op: 'access', change }])[0] ?? '';
+  for (const action of ['set-quota', 'remove-quota'] as const) {
+    const [prefix, keys] = ['redis/', 5];
+    const [held, failed] = action === 'set-quota' ? [null, { keys }] : [{ keys }, null];
+    const quota = { action, prefix, ...(action === 'set-quota' && { keys }) };
+    assert.doesNotMatch(attempt({ ...quota, ifLimits: failed }), /^ok/);
+    assert.match(attempt({ ...quota, ifLimits: held }), /^ok/);
+  }
+}
+
+function dumpForReaders(log: RecordedLog): void {
+  run(
+    log,
+    'set s a; rpush l a 1; sadd e a 1; zadd z 1 a; hset h a 1; hsetex f ex 100 fields 1 a 1; xadd x 1 a 1; xgroup create x g 0',
+  );
+  for (const redisRdbVersion of [9, 10, 11, 12, 80, null]) {
+    change(log, { action: 'set-settings', settings: { redisRdbVersion } });
+    for (const key of 'slezhfx') run(log, ['dump', key]);
+  }
+}
+
+/** An import orders elements and counts read entries as Redis does. */
+function replayRedis(log: RecordedLog): void {
+  const replayed =
+    'sadd e b c a; sadd n 3 1 2; sort e by nosort store l; sort e by none_* alpha desc store m; sunionstore u n e; ' +
+    'sort u by nosort store o; xadd x 1 a 1; xadd x 2 a 1; xgroup create x g 0; xgroup create x h 0 entriesread 5; ' +
+    'xclaim x g c 0 1-0 time 5 retrycount 1 force justid lastid 1-0; xclaim x g c 0 2-0 time 5 retrycount 2 force justid lastid 2-0';
+  log.batch([block([IMPORT.begin, 'first', 0])]);
+  const commands = replayed.split('; ').map((text) => text.split(' '));
+  log.batch([block([IMPORT.apply, 'first', 'checkpoint'], ...commands), block([IMPORT.end, 'first'])]);
+  assert.match(run(log, 'lrange l 0 -1; lrange m 0 -1; lrange o 0 -1; xinfo groups x; llen o'), /:6/);
 }
 
 type Scenarios = Readonly<Record<string, (log: RecordedLog) => void>>;
@@ -635,4 +711,7 @@ export const scenarios: Scenarios = {
   'writes to a cache that has no history and is short of disk space': limitCaches,
   'functions and scripts, also above maxmemory': callFunctions,
   'the reports of a live import': reportImport,
+  'conditional changes of quotas': changeQuotasIfUnchanged,
+  'dumps in the format of each Redis': dumpForReaders,
+  'the commands that an import replays': replayRedis,
 };

@@ -15,6 +15,7 @@ AUTH ${root.user} ${root.password}; ACL SETUSER ada on >own #${DIGEST} ~*:own %R
 ACL SETUSER guest on nopass +ping; ACL SETUSER former off >own; ACL SETUSER ada +gett; ACL GETUSER ada # fields
 ACL DRYRUN ada GET read:a; ada> AUTH ada password; ada> AUTH ada own; ada> SET a:own a; ada> GET read:a; ada> SET read:a a
 ada> SET write:a a; ada> GET write:a; ada> INCR n:own; ada> PUBLISH news.a a; ada> PUBLISH other a; ada> KEYS *
+ada> HGETEX read:h FIELDS 1 a; ada> HGETEX read:h PERSIST FIELDS 1 a; ada> FUNCTION FLUSH
 guest> AUTH former own; guest> AUTH guest any; guest> PING; guest> GET a
 exporter> AUTH exporter exporter-password; exporter> SLOWLOG LEN # types; exporter> MONITOR
 ACL DELUSER guest none; CONFIG SET acllog-max-len 64; CONFIG GET acllog-max-len acl-pubsub-default # map`;
@@ -30,6 +31,13 @@ const steps: readonly Step[] = [
   ...via<Asked>(
     http,
     post('/v1/access', { op: 'set-role', role: 'web', allow: ['info'], rules: ['%R~web:*'] }),
+    post('/v1/access', { op: 'set-user', user: 'web', roles: ['web'] }),
+    post('/v1/access', { op: 'set-role', role: 'web', ifVersion: 1 }),
+    { ...post('/v1/access', { op: 'remove-role', role: 'web', dryRun: true }), compare: 'fields' },
+    post('/v1/access', { op: 'set-role', role: 'web', read: ['web/'], liftRestrictions: true }),
+    post('/v1/access', { op: 'set-quota', prefix: 'web/', keys: 1, ifLimits: null }),
+    post('/v1/access', { op: 'remove-quota', prefix: 'web/', ifLimits: { keys: 2 } }),
+    post('/v1/access', { op: 'remove-quota', prefix: 'web/', ifLimits: { keys: 1 } }),
   ),
   ...via<Call>(
     typedClient,

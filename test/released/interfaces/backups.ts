@@ -13,6 +13,7 @@ const steps: readonly Step[] = [
     { mkdir: 'snapshots' },
     { mkdir: 'scheduled' },
     { mkdir: 'archive' },
+    { mkdir: 'kept' },
     { mkdir: 'encrypted' },
   ),
   ...via(
@@ -63,6 +64,13 @@ const steps: readonly Step[] = [
     runForJson('backup verify archive'),
     runForJson('backup deletions archive', 'deletions[].command', 'deletions[].prefix'),
     runForJson('backup discontinue --dry-run', 'isDryRun'),
+    // A restore that replaces the keys.
+    run('put app/newer replaced'),
+    run('restore snapshots', 'code'),
+    runForJson('restore snapshots --dry-run', 'dryRun', 'restored'),
+    runForJson('restore snapshots --yes --start-over --keep-in kept', 'dryRun', 'restored'),
+    run('range'),
+    runForJson('backup list kept', 'backups[].empty'),
   ),
 ];
 

@@ -110,6 +110,35 @@ const installations: readonly Installation[] = [
       },
     },
   },
+  {
+    values: {
+      redis: {
+        ...{ enabled: true, config: { maxmemory: '1gb' }, secretName: 'my-passwords', passwordKey: 'my-key' },
+        users: { 'my-worker': '~bull:* &* +@all -@admin' },
+        initialData: {
+          url: 'rediss://my-redis',
+          secretName: 'my-redis-password',
+          caSecretName: 'my-redis-ca',
+        },
+      },
+      ports: { sentinel: 26379 },
+      backup: { enabled: true, storage: { existingClaim: 'my-backups' } },
+      serviceMonitor: { enabled: true },
+      prometheusRule: { enabled: true, labels: marked('rule-label') },
+    },
+  },
+  {
+    values: {
+      replicas: 1,
+      redis: {
+        enabled: true,
+        requirePassword: false,
+        initialData: { claimName: 'my-dumps', path: 'dump.rdb' },
+      },
+      storage: { existingClaim: 'my-data' },
+    },
+  },
+  { values: { storage: { ephemeral: true } } },
 ];
 
 async function render(chart: string, values: object): Promise<Manifest[]> {

@@ -104,6 +104,8 @@ const requests: readonly Asked[] = [
   { path: '/v1/history/greeting?values=base64&before=#2&limit=1' },
   { path: '/v1/changes?prefix=greeting&from=#1&values=text&previous=true', events: 3 },
   { path: '/v1/changes?prefix=greeting&prefix=jobs/', headers: { 'Last-Event-ID': '#1' }, events: 2 },
+  { path: `${at('greeting')}?at=#1` },
+  { path: '/v1/keys?prefix=greeting&values=text&at=#1' },
   // Locks and leases.
   post('/v1/locks/deploy', { ttl: '5m', value: 'holder' }, { 'Kvraft-Client-Name': 'mailer' }),
   post('/v1/locks/deploy', { wait: '50ms' }),
@@ -144,6 +146,7 @@ const requests: readonly Asked[] = [
   { method: 'PUT', path: '/v1/keys/?key=..%2F%2Fa+b', body: 'a' },
   { path: '/v1/keys/?key=..%2F%2Fa+b' },
   { path: '/v1/history/?key=..%2F%2Fa+b&limit=1' },
+  post('/v1/batch?restore=true', { operations: [{ op: 'put', key: 'k'.repeat(300), value: 'a' }] }),
   // The cluster.
   { path: '/v1/me' },
   { path: '/v1/cluster', compare: 'fields' },

@@ -60,6 +60,9 @@ const starts: readonly Start[] = [
       VALKEY_PRIMARY_PASSWORD_FILE: 'password',
     },
   },
+  { environment: { ALLOW_EMPTY_PASSWORD: 'yes' } },
+  { environment: { SETUP_MODE: 'replication' } },
+  { environment: { SETUP_MODE: 'replication' }, command: ['redis.conf'] },
   // These run a Sentinel.
   {
     environment: {

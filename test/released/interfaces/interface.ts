@@ -82,7 +82,7 @@ export function fieldsIn(value: unknown, path = ''): [path: string, value: unkno
 }
 
 /** The details of a status that exist only after a delay or a retry. */
-const TRANSIENT_PATH = /\b(?:(?:failedLogins|failures|lowResources)\[\]|handover)\./;
+const TRANSIENT_PATH = /\b(?:(?:callers|failedLogins|failures|lowResources)\[\]|handover)\./;
 
 const PROBLEM_CODE = /\bproblems\[\]\.code$/;
 

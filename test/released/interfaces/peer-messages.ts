@@ -22,6 +22,15 @@ const identity: PeerIdentity = {
 /** A development build of a later release. */
 const draft: PeerIdentity = { ...identity, release: 8, draft: 1, needs: { release: 7, version: '0.7.0' } };
 const place = { host: 'a.example', logPort: 9000, clients: ['kvraft:8000', 'http:8100'], isReplicated: true };
+const peerProcess = { id: '0123456789abcdef', pid: 7 };
+const history = {
+  terms: [
+    [1, 1],
+    [4, 300],
+  ],
+  lastIndex: 400,
+  leads: [65_537, 65_538],
+} as const;
 const offer = { keys: ['00112233445566aa'], nonce: Buffer.alloc(32, 7) };
 
 /** Decodes each frame between servers and encodes it again, which must give the same bytes. */
@@ -49,7 +58,8 @@ export const peerMessages: Interface<Frame> = {
       { answer: hex(encodeWelcome(draft)) },
       { answer: hex(encodeRefusal('a reason')) },
       { answer: hex(encodeRefusal('a reason', 3, 'cloned')) },
-      { answer: hex(encodeProcess({ id: '0123456789abcdef', pid: 7 }, { ...identity, isClone: true })) },
+      { answer: hex(encodeProcess(peerProcess, { ...identity, isClone: true })) },
+      ...[null, history].map((each) => ({ answer: hex(encodeProcess(peerProcess, identity, each)) })),
       ...(await Promise.all(
         messageTypes.map(async (type) => {
           const messages = await fc.sample(messageOfType(type), { seed: 1, numRuns: 100 });
@@ -80,7 +90,10 @@ export const peerMessages: Interface<Frame> = {
           if (kind === 'welcome') return { kind, sent: sentAs(frame.answer, encodeWelcome(answer.identity)) };
           if (kind === 'process') {
             const sender = { ...identity, isClone: answer.isClone };
-            return { kind, sent: sentAs(frame.answer, encodeProcess(answer.process, sender)) };
+            return {
+              kind,
+              sent: sentAs(frame.answer, encodeProcess(answer.process, sender, answer.history)),
+            };
           }
           const isRefusal = kind === 'refused' || kind === 'cloned';
           return {

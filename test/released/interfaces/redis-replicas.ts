@@ -3,9 +3,8 @@ import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Program } from '../../support/command.ts';
 import { executableOf } from '../../support/processes.ts';
-import { root } from '../../support/root.ts';
 import { startRedisServer, STEADY_VARIABLES, untilReply, type RedisServer } from '../stored/redis-volume.ts';
-import { comparable, run, type Call } from './commands.ts';
+import { comparable, run, runForJson, type Call } from './commands.ts';
 import { fieldsOf, type Interface } from './interface.ts';
 import { redisCalls, wordsOf, type RedisCall } from './redis-commands.ts';
 import { textOf } from './redis-connection.ts';
@@ -21,6 +20,7 @@ type Request = { readonly on: string } & (
 );
 
 const PASSWORD = 'secret';
+const WRITABLE = ['--replica-read-only', 'no'];
 
 const SERVER = `requirepass ${PASSWORD}
 user replicator on >replicator-password +psync +replconf +ping
@@ -56,8 +56,12 @@ const redis = (lines: string, until?: string): Request[] =>
 const requests: readonly Request[] = [
   { on: 'primary', configuration: SERVER },
   ...redis('SET a primary'),
-  { on: 'first', configuration: `${REPLICA}masterauth ${PASSWORD}\n` },
-  { on: 'second', configuration: `${REPLICA}masteruser replicator\nmasterauth replicator-password\n` },
+  { on: 'first', configuration: `${REPLICA}masterauth ${PASSWORD}\n`, flags: WRITABLE },
+  {
+    on: 'second',
+    configuration: `${REPLICA}masteruser replicator\nmasterauth replicator-password\n`,
+    flags: [],
+  },
   ...redis('first> GET a; second> GET a', 'primary'),
   ...redis('first> INFO replication # names; second> INFO replication # names', 'slave_priority:50'),
   ...redis('INFO replication # names', 'connected_slaves:2'),
@@ -65,22 +69,37 @@ const requests: readonly Request[] = [
     'first> SET a replica; GET a; first> ROLE # format; ROLE # format; first> REPLICAOF 127.0.0.1 $primary',
   ),
   ...redis('REPLCONF kvraft {"ask":"describe"}; REPLCONF kvraft {"ask":"unknown"}'),
+  ...redis(
+    'second> SET a refused; second> WAIT 1 1; CLIENT PAUSE 60000 WRITE; CLIENT UNPAUSE; FAILOVER ABORT',
+  ),
   { on: 'first', ...run('get a --db 0') },
+  {
+    on: '.',
+    ...run('get a --db 0 --servers 127.0.0.1:$second', undefined, {
+      environment: { KVRAFT_PASSWORD: PASSWORD },
+    }),
+  },
   { on: 'sentinel', configuration: SENTINEL, flags: ['--sentinel'] },
   ...redis('sentinel> INFO sentinel # names', 'status=ok.*slaves=2'),
   ...redis(`
 sentinel> ROLE; sentinel> SENTINEL MYID; sentinel> SENTINEL GET-MASTER-ADDR-BY-NAME shop # format; sentinel> GET a
 sentinel> SENTINEL MASTER shop # fields; sentinel> SENTINEL REPLICAS shop # fields; sentinel> SENTINEL SENTINELS shop
-sentinel> SENTINEL CKQUORUM shop # types; sentinel> SENTINEL SET shop quorum 1; first> REPLICAOF NO ONE`),
+sentinel> SENTINEL CKQUORUM shop # types; sentinel> SENTINEL SET shop quorum 1; FAILOVER TO 127.0.0.1 $first`),
   ...redis('sentinel> SENTINEL GET-MASTER-ADDR-BY-NAME shop # format', '$first'),
   ...redis('sentinel> SENTINEL FAILOVER shop'),
   { on: 'second', ...run('redis-server --write-back', 'code') },
+  { on: 'second', ...run('settle --dry-run', 'code') },
+  { on: 'second', ...run('detach', 'code') },
+  { on: 'second', ...runForJson('detach --dry-run', 'isDryRun') },
+  { on: 'second', ...runForJson('detach --yes', 'isDryRun') },
+  ...redis('second> SET b detached', 'OK'),
+  ...redis('second> GET a; GET b'),
 ];
 
-/** Applies the upgrade steps of 0.7.0 (CHANGELOG.md, "Replicas are read-only"). */
+/** Applies the upgrade steps of 0.7.0 to release 6's requests, whose replicas have no flags (CHANGELOG.md, "Replicas are read-only"). */
 function upgraded(request: Request): Request {
   if ('configuration' in request && request.configuration.includes('replicaof'))
-    return { ...request, flags: ['--replica-read-only', 'no'] };
+    return { flags: WRITABLE, ...request };
   if ('command' in request && request.command === 'REPLICAOF NO ONE')
     return { ...request, on: 'primary', command: `FAILOVER TO 127.0.0.1 $${request.on}` };
   return request;
@@ -101,10 +120,13 @@ export const redisReplicas: Interface<Request> = {
       text.replaceAll(/\$(\w+)/g, (_, name: string) => `${portOf(name)}`);
     return {
       async answer(recorded) {
-        const request = build === root ? upgraded(recorded) : recorded;
+        const request = upgraded(recorded);
         const cwd = join(parent, request.on);
         if ('arguments' in request) {
-          const command = new Program(executableOf(build), request.arguments, { cwd });
+          const command = new Program(executableOf(build), request.arguments.map(filled), {
+            cwd,
+            env: request.environment ?? {},
+          });
           return comparable(request, await command.ended(), new Versions());
         }
         if ('configuration' in request) {

@@ -25,6 +25,8 @@ const steps: readonly Step[] = [
     run('settings set historyMsMax 24h'),
     run('settings set keyBytesMax 20'),
     run('put a-key-of-more-than-20-bytes a --json', 'json'),
+    run('settings set redisRdbVersion 11'),
+    run('settings reset redisRdbVersion'),
     run('settings reset keyBytesMax'),
     run('settings reset historyMsMax'),
     runForJson('settings list', 'settings[].name', 'settings[].source'),

@@ -1,5 +1,6 @@
 /** Seeded logs of commands, drawn so that they often reach every limit of the state machine. */
 import { createPrng, type Prng } from '#dist/base/prng.js';
+import { supports, type Feature } from '#dist/common/releases.js';
 import { passwordSetOf } from '#dist/common/password-hash.js';
 import type { AccessChange } from '#dist/api/access-change.js';
 import { BACKUP_TOPICS } from '#dist/api/backup-notes.js';
@@ -98,7 +99,7 @@ export class RandomLog {
     if (prng.chance(0.07)) return this.#twins.machine.deadlineCommand(this.#stampMs);
     if (prng.chance(0.01)) return encodeCommand({ command: 'compact', version: this.#version() });
     if (prng.chance(0.05) && this.#lastBatch !== null) return this.#lastBatch;
-    const bytes = Buffer.from(encodeCommand(this.#batch()));
+    const bytes = Buffer.from(encodeCommand(this.#batch(), this.#twins.machine.release));
     // Corrupt one byte, usually in the operations, to produce malformed commands, transactions and access changes.
     if (prng.chance(0.05) && bytes.length > 16) bytes[16 + prng.below(bytes.length - 16)] = prng.below(256);
     this.#lastBatch = bytes;
@@ -112,6 +113,18 @@ export class RandomLog {
     const epochMsMin = EPOCH_MS + prng.below(100);
     const epochMsMax = this.#pick([null, epochMsMin, epochMsMin + 30]);
     const clock = { command: 'clock', epochMsMin, epochMsMax, isAfterDowntime: prng.chance(0.5) } as const;
+    // A hold would stop all batches, so it ends before the next command.
+    if (this.#has('replacingRestores') && prng.chance(0.1)) {
+      const preparation = {
+        command: 'restore-prepare',
+        attempt: 1 + prng.below(50),
+        after: 0,
+        note: '',
+        ...managing,
+      } as const;
+      this.#twins.apply(encodeCommand({ ...preparation, step: 'hold' }), this.#stampMs);
+      return { ...preparation, step: 'release' };
+    }
     return this.#pick<Command>([
       clock,
       clock,
@@ -240,7 +253,11 @@ export class RandomLog {
       { action: 'set-quota', prefix, keys: 1 + prng.below(5) },
       { action: 'set-quota', prefix, bytes: prng.below(300) },
       { action: 'remove-quota', prefix },
-      { action: 'remove-quota', prefix },
+      {
+        action: 'remove-quota',
+        prefix,
+        ...(this.#has('conditionalQuotas') && { ifLimits: { keys: 1 + prng.below(5) } }),
+      },
       { action: 'set-user', user: 'ann', roles: [] },
       null,
     ]);
@@ -289,6 +306,10 @@ export class RandomLog {
     const prng = this.#prng;
     if (prng.chance(0.35)) return Buffer.from(String(prng.below(100)));
     return Buffer.alloc(prng.below(103), 0x61 + prng.below(26));
+  }
+
+  #has(feature: Feature): boolean {
+    return supports(this.#twins.machine.release, feature);
   }
 
   #version(): number {

@@ -118,7 +118,7 @@ export class Twins {
 
   /** Records the statuses, and checks that each transaction's result object matches its encoding. */
   #inspect(command: Uint8Array, { results }: Extract<Reply, { status: 'ok' }>): void {
-    const batch = decodeCommand(command);
+    const batch = decodeCommand(command, this.#released.release);
     assert(batch?.command === 'batch');
     for (const [i, { status, version, value, outcome }] of results.entries()) {
       const op: Op | undefined = batch.ops[i];

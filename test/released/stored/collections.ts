@@ -45,7 +45,11 @@ export interface SavedCopies {
 
 /** Returns the JSON response of an HTTP or etcd port. A call with a body is a POST. */
 export async function fetchJson<T>(port: number, path: string, body?: object): Promise<T> {
-  const post = body && { method: 'POST', body: JSON.stringify(body) };
+  const post = body && {
+    method: 'POST',
+    headers: { 'Content-Type': 'application/json' },
+    body: JSON.stringify(body),
+  };
   const response = await fetch(`http://127.0.0.1:${port}${path}`, post);
   const text = await response.text();
   assert.ok(response.ok, text);

@@ -1,6 +1,6 @@
 /** Checks the directories of `kvraft redis-server`, which have Redis's files and kvraft's newer data. From release 5. */
 import assert from 'node:assert/strict';
-import { rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { StatusRow } from '#dist/server/status/status.js';
 import { kvraftIn, Program } from '../../support/command.ts';
@@ -18,9 +18,9 @@ export interface SavedVolume {
   readonly volume: object;
 }
 
-/** The volumes of a primary and its replicas, in the directories `MEMBERS`. From release 6. */
+/** The volumes of a primary and its replicas, in the first directories of `MEMBERS`. From release 6. */
 export interface SavedReplicaSet {
-  readonly members: object;
+  readonly members: readonly object[];
   readonly keys: object;
 }
 
@@ -99,46 +99,64 @@ export function untilReply(
 /** Keeps a busy machine from causing an election. */
 export const STEADY_VARIABLES = { KVRAFT_ELECTION_TIMEOUT_MS: `${STEADY.electionTimeoutMs}` };
 
-/** Runs the `MEMBERS` in a directory, on new ports. `use` gets those once each server accepts writes. */
+/**
+ * Runs this many `MEMBERS` in a directory, on new ports. `use` gets those once each server accepts writes. Two servers both vote only
+ * with a Sentinel.
+ */
 export async function withReplicaSet<T>(
   cwd: string,
+  count: number,
   use: (ports: readonly number[]) => Promise<T>,
 ): Promise<T> {
   const servers: RedisServer[] = [];
   try {
-    for (const name of MEMBERS) {
+    for (const name of MEMBERS.slice(0, count)) {
       const flags = servers
         .slice(0, 1)
         .flatMap(({ port }) => ['--replicaof', '127.0.0.1', `${port}`, '--replica-read-only', 'no']);
       servers.push(await startRedisServer(root, join(cwd, name), flags, STEADY_VARIABLES));
     }
     for (const { port } of servers) await untilReply(port, [['DEL', 'none']], /:0/);
-    return await use(servers.map(({ port }) => port));
+    const ports = servers.map(({ port }) => port);
+    if (count === 2) servers.push(await startSentinel(cwd, ports[0] ?? 0));
+    return await use(ports);
   } finally {
     await Promise.all(servers.map((server) => server.stop()));
   }
 }
 
+/** Its own state is bound to its directory, so a copy has no use for it. Returns once it can grant a failover. */
+async function startSentinel(parent: string, primaryPort: number): Promise<RedisServer> {
+  const cwd = mkdtempSync(join(parent, 'sentinel-'));
+  writeFileSync(join(cwd, 'sentinel.conf'), `sentinel monitor shop 127.0.0.1 ${primaryPort} 1\n`);
+  const sentinel = await startRedisServer(root, cwd, ['sentinel.conf', '--sentinel']);
+  await untilReply(sentinel.port, [['SENTINEL', 'CKQUORUM', 'shop']], /OK/).catch(async (error: unknown) => {
+    await sentinel.stop();
+    throw error;
+  });
+  return sentinel;
+}
+
 /** The cluster and its members, once all of them vote. A server that has lost its data would return as another member. */
-export const describeMembers = (cwd: string): Promise<object> =>
+export const describeMembers = (cwd: string, count: number): Promise<object[]> =>
   until(
     'all servers vote',
     async () => {
       const { stdout } = await kvraftIn({ cwd: join(cwd, 'primary') }, 'status', '--json');
       const { servers = [] } = JSON.parse(stdout || '{}') as { servers?: StatusRow[] };
       const voters = servers.flatMap((row) =>
-        row.up && row.voters.length === MEMBERS.length
+        row.up && row.voters.length === count
           ? { id: row.id, clusterId: row.clusterId, voters: row.voters, members: row.members }
           : [],
       );
-      return voters.length === MEMBERS.length && voters.toSorted((a, b) => a.id - b.id);
+      return voters.length === count && voters.toSorted((a, b) => a.id - b.id);
     },
     START_MS_MAX,
   );
 
 export const checkReplicaSet = (cwd: string, { members, keys }: SavedReplicaSet): Promise<void> =>
-  withReplicaSet(cwd, async (ports) => {
-    assert.deepEqual(await describeMembers(cwd), members);
+  withReplicaSet(cwd, members.length, async (ports) => {
+    assert.deepEqual(await describeMembers(cwd, members.length), members);
     for (const port of ports) {
       using redis = new RedisConnection(port);
       assert.deepEqual(await describeRedis(redis), keys);

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
+import type { Command } from '../../../support/command.ts';
 import { restorable, startBackup, succeeds } from '../../../support/continuous-backup.ts';
 import { until } from '../../../support/processes.ts';
 import { observeRestored, type RestorePoint } from '../backups.ts';
@@ -31,10 +32,15 @@ export async function recordBackups(file: string): Promise<void> {
   };
 
   await inFolder(file, async (folder) => {
-    const stored = async (): Promise<number> => {
+    const commands = new Map<string, Command>();
+    const stored = async (): Promise<void> => {
       const { version } = await client.status();
-      for (const name of [PLAIN, ENCRYPTED]) await restorable(join(folder, name), version);
-      return version;
+      for (const name of commands.keys()) await restorable(join(folder, name), version);
+    };
+    const start = async (name: string, ...options: string[]): Promise<void> => {
+      mkdirSync(join(folder, name));
+      commands.set(name, startBackup(cluster, join(folder, name), ...options));
+      await stored();
     };
     writeFileSync(join(folder, KEY), `${identity}\n`);
     await addRoles(client);
@@ -45,12 +51,7 @@ export async function recordBackups(file: string): Promise<void> {
       await addKeys(client, ports, 'snapshot/'),
       await addRedisState(client, ports, 'snapshot'),
     );
-    for (const name of [PLAIN, ENCRYPTED]) mkdirSync(join(folder, name));
-    const commands = [
-      startBackup(cluster, join(folder, PLAIN)),
-      startBackup(cluster, join(folder, ENCRYPTED), ...encryption),
-    ];
-    await stored();
+    await start(PLAIN);
 
     await client.settings.set('etcdTransactionOpsMax', 256);
     const probes = joinProbes(
@@ -65,9 +66,10 @@ export async function recordBackups(file: string): Promise<void> {
     // While a quota turns the history off, the compaction would erase the log.
     const quotas = await client.quotas.list();
     for (const { prefix } of quotas) await client.quotas.remove(prefix);
-    // The cluster keeps its log for only one location, so a compaction could overtake the other.
     await stored();
     await succeeds('compact', '--yes', '--config', cluster.configFile);
+    // The cluster keeps its log for only one location, so the compaction could have overtaken a second one.
+    await start(ENCRYPTED, ...encryption);
     for (const { prefix } of quotas) await client.quotas.set(prefix, { history: false });
     await client.put('before the mistake', 'a');
     const timeMs = Date.now() + MARGIN_MS;
@@ -79,7 +81,7 @@ export async function recordBackups(file: string): Promise<void> {
     await client.put('after the mistake', 'a');
     await addPoint(probes, [ENCRYPTED, '--identity', KEY]);
     await stored();
-    for (const command of commands) {
+    for (const command of commands.values()) {
       command.process.kill('SIGTERM');
       assert.doesNotMatch((await command.ended()).stderr, /warning/);
     }

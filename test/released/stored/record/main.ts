@@ -26,10 +26,16 @@ import { recordFlushBegun, recordFlushedKeys, recordFlushHalfDone } from './flus
 import { recordBoundedReplies, recordLargeReply } from './large-reply.ts';
 import { recordLibrary } from './library.ts';
 import { recordLogGaps } from './log-gaps.ts';
-import { recordClockSetback, recordOperations, recordSharedLocation, recordSkipBegun } from './operations.ts';
+import {
+  recordClockSetback,
+  recordOperations,
+  recordReplaced,
+  recordSharedLocation,
+  recordSkipBegun,
+} from './operations.ts';
 import { recordPrimaryBackup } from './primary-backup.ts';
 import { recordRedisState } from './redis-state.ts';
-import { recordRedisVolume, recordReplicaSet } from './redis-volumes.ts';
+import { recordRedisVolume, recordReplicaSet, recordWitnessedPair } from './redis-volumes.ts';
 import { recordSnapshotHalfReceived, recordSnapshotSwitched } from './snapshots.ts';
 
 /** The recordings, by the base name of their files. */
@@ -63,6 +69,8 @@ const recordings: Readonly<Record<string, (file: string) => Promise<void>>> = {
   'redis-volume': recordRedisVolume,
   'redis-state': recordRedisState,
   'replica-set': recordReplicaSet,
+  'witnessed-pair': recordWitnessedPair,
+  replaced: recordReplaced,
   library: recordLibrary,
   export: recordExport,
   histories: recordHistories,

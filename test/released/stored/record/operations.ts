@@ -18,6 +18,7 @@ import { until, type ProcessCluster } from '../../../support/processes.ts';
 import { pack } from '../archive.ts';
 import { listClusters, observeRestored, type RestorePoint } from '../backups.ts';
 import { observeData, sendRedis, type Probes } from '../cluster-state.ts';
+import { fetchJson } from '../collections.ts';
 import type { Ports } from '../served.ts';
 import { addRoles, describe, joinProbes, NO_PROBES } from './cluster-state.ts';
 import { clientOf, startOne } from './collections.ts';
@@ -103,7 +104,44 @@ export async function recordOperations(file: string): Promise<void> {
   await describe(file, cluster, { about, probes, data });
 }
 
-async function restoreFromOther(cluster: ProcessCluster): Promise<void> {
+/** The restore is in a checkpoint. The server is killed before it checkpoints the later requests. */
+export async function recordReplaced(file: string): Promise<void> {
+  const { ports, ...started } = await startOne();
+  await using cluster = started.cluster;
+  const client = await clientOf(ports);
+  await addRoles(client);
+  await sendRedis(client, 0, [['RPUSH', 'replaced', 'a']]);
+  await client.settings.set('redisRdbVersion', 11);
+  await restoreFromOther(cluster, '--yes', '--keep-in', cluster.folder);
+  await restart(cluster);
+  await client.put('touched', 'a', { ttl: LONG_MS });
+  const { version: at } = await client.status();
+  const { lastApplied: checkpointed } = await cluster.settled();
+  await using _ = await cluster.pause(cluster.ids, 'checkpoint');
+
+  await fetchJson(ports.http, '/v1/access', {
+    op: 'set-quota',
+    prefix: 'logged/',
+    history: false,
+    ifLimits: null,
+  });
+  // These share a log entry and their header.
+  await Promise.all(['a', 'b', 'c'].map((key) => sendRedis(client, 0, [['SET', key, 'logged']])));
+  const reads = [
+    { command: ['DUMP', 'a'] },
+    { command: ['EXISTS', 'replaced'], at: 1 },
+    { command: ['GET', 'a'], at },
+  ];
+  const probes = { reads, changed: [] };
+  const data = await observeData(client, ports, probes);
+  await cluster.kill('SIGKILL', 0);
+  await packWithLog(file, cluster, checkpointed);
+  const about =
+    'A server whose data a restore has replaced, with a format for dumps, and a conditional change of a quota in the log.';
+  await describe(file, cluster, { about, probes, data });
+}
+
+async function restoreFromOther(cluster: ProcessCluster, ...options: string[]): Promise<void> {
   const { ports, ...started } = await startOne();
   await using other = started.cluster;
   const client = await clientOf(ports);
@@ -111,7 +149,7 @@ async function restoreFromOther(cluster: ProcessCluster): Promise<void> {
   await client.put('restored', 'a');
   const backup = join(other.folder, 'backup.kvb');
   await succeeds('backup', backup, '--config', other.configFile);
-  await succeeds('restore', backup, '--config', cluster.configFile);
+  await succeeds('restore', backup, ...options, '--config', cluster.configFile);
 }
 
 /** The downtime in the check may be the correction of this setback, so it must expire only the key with an absolute time. */

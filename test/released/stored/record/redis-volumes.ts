@@ -50,15 +50,27 @@ export async function recordRedisVolume(file: string): Promise<void> {
 }
 
 export const recordReplicaSet = (file: string): Promise<void> =>
+  recordMembers(
+    file,
+    3,
+    'The directories of a `kvraft redis-server` that has loaded a snapshot, and of two replicas.',
+  );
+
+export const recordWitnessedPair = (file: string): Promise<void> =>
+  recordMembers(
+    file,
+    2,
+    'The directories of a `kvraft redis-server` and one replica, which have recorded a Sentinel.',
+  );
+
+const recordMembers = (file: string, count: number, about: string): Promise<void> =>
   inFolder(file, async (folder) => {
-    for (const name of MEMBERS) mkdirSync(join(folder, name));
+    for (const name of MEMBERS.slice(0, count)) mkdirSync(join(folder, name));
     await writeSnapshot(join(folder, 'primary'), []);
-    await withReplicaSet(folder, async (ports) => {
-      const members = await describeMembers(folder);
+    await withReplicaSet(folder, count, async (ports) => {
+      const members = await describeMembers(folder, count);
       using redis = new RedisConnection(ports.at(-1) ?? 0);
       await run(redis, 'SET', 'replaced', 'through a replica');
-      const about =
-        'The directories of a `kvraft redis-server` that has loaded a snapshot, and of two replicas.';
       await saveJson(file, { about, members, keys: await describeRedis(redis) });
     });
   });
