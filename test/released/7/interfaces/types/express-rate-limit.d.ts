@@ -1,0 +1,1 @@
+export { KvraftRateLimitOptions, KvraftRateLimitStore } from './declarations.js';

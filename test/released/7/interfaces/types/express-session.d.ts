@@ -1,0 +1,1 @@
+export { KvraftSessionOptions, KvraftSessionStore } from './declarations.js';

@@ -1,0 +1,1 @@
+export { KeyvKvraftOptions, KeyvKvraft } from './declarations.js';

@@ -1,0 +1,7 @@
+export {
+  NextCacheOptions,
+  NextCacheHandler,
+  createCacheHandler,
+  NextUseCacheHandler,
+  createUseCacheHandler,
+} from './declarations.js';

@@ -1,0 +1,1 @@
+export { RateLimiterKvraftOptions, RateLimiterKvraft } from './declarations.js';

@@ -1,0 +1,1 @@
+export { KvraftDriverOptions, KvraftDriver, kvraftDriver } from './declarations.js';
