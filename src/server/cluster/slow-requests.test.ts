@@ -13,30 +13,27 @@ const waiting: SlowRequest = {
 };
 
 const script = (kind: SlowRequest['kind'], server: number, at: number): SlowRequest => ({
-  ...{ at, server, kind, index: 7, totalMs: 300, executionMs: 300, key: 'script' },
+  ...{ at, server, kind, index: at, totalMs: 300, executionMs: 300, key: 'script' },
   steps: [{ name: 'execution', fromMs: 0, toMs: 300 }],
 });
 
-test('a request that waited for a long command does not blame the disk', () => {
-  const [blocked, disk] = [
-    'it waited while another request ran for 300 ms',
-    'the disk of server 0 took 200 ms',
-  ];
+test('a request that waited for long commands does not blame the disk', () => {
+  const disk = 'the disk of server 0 took 200 ms';
   for (const [running, cause] of [
-    [script('write', 0, 890), blocked],
-    [script('write', 1, 1_050), blocked],
-    [script('read', 0, 950), blocked],
-    [script('read', 1, 950), disk],
-    [script('write', 0, 790), disk],
-    [script('write', 0, 1_110), disk],
+    [[script('write', 0, 890)], 'it waited 190 ms while other requests ran'],
+    [[script('write', 1, 1_050)], 'it waited 150 ms while other requests ran'],
+    [[script('read', 0, 950)], 'it waited 200 ms while other requests ran'],
+    [[script('write', 0, 790), script('write', 0, 1_110)], 'it waited 180 ms while other requests ran'],
+    [[script('write', 0, 790), script('read', 1, 800)], disk],
+    [[script('write', 0, 1_110)], disk],
   ] as const) {
-    const responses = [waiting, running].map((each) => ({
+    const responses = [waiting, ...running].map((each) => ({
       server: each.server,
       answer: { requests: [each] },
     }));
     assert.deepEqual(
       joinRequests(responses).map((each) => each.cause),
-      ['it ran for 300 ms', cause],
+      [...running.map(() => 'it ran for 300 ms'), cause],
       JSON.stringify(running),
     );
   }

@@ -57,27 +57,32 @@ export function joinRequests(responses: readonly ServerResponse<SlowAnswer>[]): 
       }),
   );
   const longRunning = whole.filter(({ executionMs = 0 }) => executionMs >= LONG_RUNNING_MS);
-  const explain = (request: SlowRequest): string => {
-    const ranMs = longRunning.find((other) => delays(other, request))?.executionMs;
-    return ranMs === undefined
-      ? causeOf(request)
-      : `it waited while another request ran for ${durationText(ranMs)}`;
-  };
   return [...whole, ...led.values()]
-    .map((request) => ({ ...request, cause: explain(request) }))
+    .map((request) => ({ ...request, cause: causeBeside(longRunning, request) }))
     .sort((a, b) => b.totalMs - a.totalMs);
 }
 
 /**
- * Whether `running` has kept the server's thread busy for most of another request's time. That request's own steps would blame a disk or
- * the network, because a sync or a message ends only when the thread notices it. A write runs on every server.
+ * A sync or a message ends only when the server's thread notices it. So while long commands keep that thread busy, the steps of another
+ * request would blame a disk or the network.
  */
-function delays(running: SlowRequest, request: SlowRequest): boolean {
-  if (running === request || (running.kind === 'read' && running.server !== request.server)) return false;
+function causeBeside(longRunning: readonly SlowRequest[], request: SlowRequest): string {
+  const { totalMs, executionMs = 0 } = request;
+  const waitedMs = longRunning.reduce((sum, running) => sum + delayMs(running, request), 0);
+  return waitedMs > totalMs / 2 && executionMs <= totalMs / 2
+    ? `it waited ${durationText(Math.min(waitedMs, totalMs))} while other requests ran`
+    : causeOf(request);
+}
+
+/** How long `running` ran during another request. A write runs on every server, so this relies on wall clocks that roughly agree. */
+function delayMs(running: SlowRequest, request: SlowRequest): number {
+  if (running === request || (running.kind === 'read' && running.server !== request.server)) return 0;
   const { at, steps, executionMs = 0 } = running;
   const endMs = at + (steps.findLast(({ name }) => name === 'execution')?.toMs ?? 0);
-  const overlapMs = Math.min(endMs, request.at + request.totalMs) - Math.max(endMs - executionMs, request.at);
-  return overlapMs > request.totalMs / 2;
+  return Math.max(
+    0,
+    Math.min(endMs, request.at + request.totalMs) - Math.max(endMs - executionMs, request.at),
+  );
 }
 
 /**
