@@ -208,7 +208,7 @@ export class ClientCore {
     return new KvraftError('NOT_LEADER', message, { retryable: true });
   }
 
-  /** Builds an error that lists why the connection to each server failed. */
+  /** Builds an error that lists why the connection to each server failed. It has no `cause` until one has failed. */
   #unreachable(): KvraftError {
     const { rejection } = this.#connector;
     if (rejection !== null) return rejection;

@@ -225,7 +225,7 @@ class Cluster {
     const { servers, monitors, engine, path } = this.#config;
     const title = engine === 'raft' ? 'leader' : 'primary';
     const lines = servers.map((server, at) => {
-      const note = server.id === leaderId ? `  (${title})` : noteOn(rows[at]);
+      const note = server.id === leaderId ? `  (${title})` : noteOn(rows[at], title);
       return `  server ${server.id}  ${address(server)}${note}${furtherListeners(server, rows[at])}`;
     });
     const serving = servers.flatMap(({ hostname: host }, at) => {
@@ -261,9 +261,9 @@ class Cluster {
 /** A server can serve clients once it knows the leader. */
 const serves = (row: StatusRow | undefined): boolean => row?.up === true && row.leaderId !== null;
 
-function noteOn(row: StatusRow | undefined): string {
+function noteOn(row: StatusRow | undefined, title: string): string {
   if (row?.up !== true) return '  (not responding)';
-  return serves(row) ? '' : `  (waiting ${row.waiting || 'for the leader'})`;
+  return serves(row) ? '' : `  (waiting ${row.waiting || `for the ${title}`})`;
 }
 
 const address = ({ hostname, clientPort }: ServerConfig): string => `${hostname}:${clientPort}`;

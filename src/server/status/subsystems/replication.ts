@@ -269,7 +269,7 @@ export const problems = {
           diskStep(facts) ??
           (facts.engine === 'raft'
             ? "an election takes a few seconds; if this lasts, check that the servers can reach each other's peer ports (LogPort)"
-            : 'start a majority of the monitors, and the last primary or backup with its data; if both are lost for good, see `kvraft recover --help`'),
+            : 'start a majority of the monitors, and the last primary or backup with its data; if both are permanently lost, see `kvraft recover --help`'),
       };
     }),
   },
