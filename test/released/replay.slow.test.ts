@@ -9,7 +9,13 @@ import { table } from '#dist/api/operations.js';
 import type { Op } from '#dist/api/ops.js';
 import { oneKey, type Comparison, type TransactionStep } from '#dist/api/transaction.js';
 import { allOf, everything } from '../support/state/txn/transactions.ts';
-import { finalReleases, newestRelease, releasedBuild, whyNotBuildable } from '../support/released.ts';
+import {
+  finalReleases,
+  newestRelease,
+  RELEASE_6,
+  releasedBuild,
+  whyNotBuildable,
+} from '../support/released.ts';
 import { drawOptions, RandomLog } from './replay/random-log.ts';
 import { loadReleased, Twins, type Released } from './replay/twins.ts';
 
@@ -133,7 +139,7 @@ test(
   'each form of SET is deferred as in release 6, by the limits on changes and on replies',
   { skip },
   async () => {
-    const released = await load();
+    const released = await load({ release: 6, commit: RELEASE_6 });
     const options = [
       [],
       [],

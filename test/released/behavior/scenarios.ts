@@ -241,6 +241,7 @@ function denyCommands(log: RecordedLog): void {
       ]);
       assert.match(reply, /^ok/);
     }
+  assert.match(log.batch([request([['function', 'flush']], { origin })])[0] ?? '', /NOPERM/);
 }
 
 const versionIn = (reply = ''): number => Number(reply.split(' ')[1]);
@@ -557,7 +558,6 @@ function applyRules(log: RecordedLog): void {
   );
   assert.match(replies[0] ?? '', /\+OK/);
   assert.match(replies[2] ?? '', /^ok \d+ -/);
-  log.batch([request([['function', 'flush']], { origin: { ...ORIGIN, user: 'ada' } })]);
 }
 
 function useFurtherDatabases(log: RecordedLog): void {

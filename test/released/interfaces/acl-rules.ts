@@ -15,7 +15,8 @@ AUTH ${root.user} ${root.password}; ACL SETUSER ada on >own #${DIGEST} ~*:own %R
 ACL SETUSER guest on nopass +ping; ACL SETUSER former off >own; ACL SETUSER ada +gett; ACL GETUSER ada # fields
 ACL DRYRUN ada GET read:a; ada> AUTH ada password; ada> AUTH ada own; ada> SET a:own a; ada> GET read:a; ada> SET read:a a
 ada> SET write:a a; ada> GET write:a; ada> INCR n:own; ada> PUBLISH news.a a; ada> PUBLISH other a; ada> KEYS *
-ada> HGETEX read:h FIELDS 1 a; ada> HGETEX read:h PERSIST FIELDS 1 a; ada> FUNCTION FLUSH
+ada> HGETEX read:h FIELDS 1 a; ada> HGETEX read:h PERSIST FIELDS 1 a
+author> AUTH author author-password; author> FUNCTION FLUSH
 guest> AUTH former own; guest> AUTH guest any; guest> PING; guest> GET a
 exporter> AUTH exporter exporter-password; exporter> SLOWLOG LEN # types; exporter> MONITOR
 ACL DELUSER guest none; CONFIG SET acllog-max-len 64; CONFIG GET acllog-max-len acl-pubsub-default # map`;
@@ -42,6 +43,8 @@ const steps: readonly Step[] = [
   ...via<Call>(
     typedClient,
     { call: 'access.setRole', with: ['reports', { allow: ['latency'], rules: ['%R~*:totals', '+@read'] }] },
+    { call: 'access.setRole', with: ['own', { write: ['redis/0/own'] }] },
+    { call: 'access.setUser', with: ['author', { password: 'author-password', roles: ['own'] }] },
     { call: 'access.setUser', with: ['exporter', { password: 'exporter-password', roles: ['exporter'] }] },
     { call: 'access.setUser', with: [root.user, { password: root.password, roles: ['admin'] }] },
   ),

@@ -28,6 +28,9 @@ const FIXED_FIELDS = [
 const NAME_PATH =
   /(containers\[\]\.name|claimName|serviceAccountName|\.secret\w*\.(name|key|items\[\]\.key))$/;
 
+/** The name of the loader's Job ends with a hash of its template, which includes the version. */
+const JOB_HASH = /(?<=-load)-[0-9a-f]{8}$/;
+
 /** The strings in `installations` that start with `my-` show which objects each value reaches. */
 const MARKER = /\bmy-[a-z\d-]+/g;
 const marked = (name: string): object => ({ [`my-${name}`]: 'a' });
@@ -200,7 +203,7 @@ export const chartObjects: FileInterface<Installation> = {
         ? render(chart, values)
         : renderAsDependency(chart, alias, values));
       return Object.fromEntries(
-        manifests.map((each) => [`${each.kind}/${each.metadata.name}`, describe(each)]),
+        manifests.map((each) => [`${each.kind}/${each.metadata.name.replace(JOB_HASH, '')}`, describe(each)]),
       );
     },
   }),

@@ -207,6 +207,7 @@ interface Names {
 function headerOf(name: string, value: unknown, versions: Versions): unknown {
   if (name === 'etag') return String(value).replace(/\d+/, (version) => versions.nameOf(Number(version)));
   if (name === 'set-cookie') return true;
+  if (name === 'kvraft-ttl-ms') return roundTime(Number(value), 100_000);
   return name === 'kvraft-ttl' ? roundTime(Number(value), 100) : value;
 }
 

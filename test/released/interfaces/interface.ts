@@ -81,7 +81,7 @@ export function fieldsIn(value: unknown, path = ''): [path: string, value: unkno
   });
 }
 
-/** The details of a status that exist only after a delay or a retry. */
+/** The details of a status, or of a replica's description, that exist only for a while or after a retry. */
 const TRANSIENT_PATH = /\b(?:(?:callers|failedLogins|failures|lowResources)\[\]|handover)\./;
 
 const PROBLEM_CODE = /\bproblems\[\]\.code$/;

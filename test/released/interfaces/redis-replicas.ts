@@ -60,7 +60,6 @@ const requests: readonly Request[] = [
   {
     on: 'second',
     configuration: `${REPLICA}masteruser replicator\nmasterauth replicator-password\n`,
-    flags: [],
   },
   ...redis('first> GET a; second> GET a', 'primary'),
   ...redis('first> INFO replication # names; second> INFO replication # names', 'slave_priority:50'),
@@ -68,7 +67,10 @@ const requests: readonly Request[] = [
   ...redis(
     'first> SET a replica; GET a; first> ROLE # format; ROLE # format; first> REPLICAOF 127.0.0.1 $primary',
   ),
-  ...redis('REPLCONF kvraft {"ask":"describe"}; REPLCONF kvraft {"ask":"unknown"}'),
+  ...redis(
+    'REPLCONF kvraft {"ask":"describe"}; REPLCONF kvraft {"ask":"unknown"}; REPLCONF kvraft {"ask":"keys"}',
+  ),
+  ...redis('SLAVEOF kvraft:witness {"id":"a","clusterId":"","grant":null}'),
   ...redis(
     'second> SET a refused; second> WAIT 1 1; CLIENT PAUSE 60000 WRITE; CLIENT UNPAUSE; FAILOVER ABORT',
   ),
@@ -96,15 +98,6 @@ sentinel> SENTINEL CKQUORUM shop # types; sentinel> SENTINEL SET shop quorum 1; 
   ...redis('second> GET a; GET b'),
 ];
 
-/** Applies the upgrade steps of 0.7.0 to release 6's requests, whose replicas have no flags (CHANGELOG.md, "Replicas are read-only"). */
-function upgraded(request: Request): Request {
-  if ('configuration' in request && request.configuration.includes('replicaof'))
-    return { flags: WRITABLE, ...request };
-  if ('command' in request && request.command === 'REPLICAOF NO ONE')
-    return { ...request, on: 'primary', command: `FAILOVER TO 127.0.0.1 $${request.on}` };
-  return request;
-}
-
 /** A `kvraft redis-server` with two replicas and a Sentinel, and what the servers say to each other at their Redis ports. */
 export const redisReplicas: Interface<Request> = {
   name: 'redis-replicas',
@@ -119,8 +112,7 @@ export const redisReplicas: Interface<Request> = {
     const filled = (text: string): string =>
       text.replaceAll(/\$(\w+)/g, (_, name: string) => `${portOf(name)}`);
     return {
-      async answer(recorded) {
-        const request = upgraded(recorded);
+      async answer(request) {
         const cwd = join(parent, request.on);
         if ('arguments' in request) {
           const command = new Program(executableOf(build), request.arguments.map(filled), {

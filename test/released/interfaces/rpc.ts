@@ -22,6 +22,7 @@ const BACKUP_SNAPSHOT = 29;
 const BACKUP_LOG = 30;
 const ADMIN = 32;
 const BACKUP_NOTE = 33;
+const RESTORE_PREPARE = 35;
 /** The features of a client that accepts every reply format. */
 const ALL_FEATURES = 127;
 
@@ -155,6 +156,10 @@ const requests: readonly Message[] = [
   [BACKUP_NOTE, 0, 1_700_000_000_000, { text: 's3://bucket/kvraft/' }],
   [BACKUP_NOTE, 99, 0, { text: '' }],
   [31, 0, 0],
+  // A restore holds the cluster, and releases it.
+  [RESTORE_PREPARE, 0, 5, 0, { text: 'a note' }],
+  [5, false, ['t']],
+  [RESTORE_PREPARE, 1, 5, 0, { text: '' }],
 ];
 
 export const rpc: Interface<Message> = {

@@ -14,6 +14,7 @@ import { ViewMachine } from '#dist/replication/primary-backup/view-machine.js';
 import { decodeConfEntry } from '#dist/replication/raft/confchange/encoding.js';
 import type { Entry } from '#dist/replication/raft/types.js';
 import { decodeEntry } from '#dist/replication/replica/log/envelope.js';
+import { AddressBook } from '#dist/replication/replica/members/address-book.js';
 import type { EngineName } from '#dist/replication/replica/members/identity.js';
 import { foundingConf, Membership } from '#dist/replication/replica/members/membership.js';
 import { openDataDirectory } from '#dist/replication/replica/open/open-data-directory.js';
@@ -79,9 +80,10 @@ export async function readFolder(folder: DataFolder): Promise<FolderContents> {
     const { baseIndex } = initial.stored;
     const entries = [...wal.entries.read(baseIndex + 1, initial.baseIndex + 1), ...initial.entries];
     const membership = new Membership(store);
+    const addressBook = new AddressBook(store);
     const sliced = new SlicedCommands(store);
     for (const entry of entries.slice(appliedIndex - baseIndex)) {
-      execute(entry, machine, membership, sliced);
+      execute(entry, machine, { membership, addressBook }, sliced);
       if (machine.needsReload === true) await reload(machine, store);
     }
     const timeMs = entries.at(-1)?.stampMs ?? appliedStampMs;
@@ -101,7 +103,7 @@ export async function readFolder(folder: DataFolder): Promise<FolderContents> {
       },
       replicated: {
         index: baseIndex + entries.length,
-        cluster: describeCluster(membership),
+        cluster: describeCluster({ membership, addressBook }),
         ...(keys === null ? describeMachine(machine, ledger) : describeKeys(keys)),
       },
       keys,
@@ -152,8 +154,18 @@ function machineOf({ kind }: DataFolder, storage: StateStorage, ledger: Ledger):
   }
 }
 
+interface Cluster {
+  readonly membership: Membership;
+  readonly addressBook: AddressBook;
+}
+
 /** Applies a committed entry, as a replica does. */
-function execute(entry: Entry, machine: StateMachine, membership: Membership, sliced: SlicedCommands): void {
+function execute(
+  entry: Entry,
+  machine: StateMachine,
+  { membership, addressBook }: Cluster,
+  sliced: SlicedCommands,
+): void {
   if (entry.type === 'conf-change') {
     const change = decodeConfEntry(entry.data);
     if (change !== null) membership.saveConf(change.conf);
@@ -169,12 +181,14 @@ function execute(entry: Entry, machine: StateMachine, membership: Membership, sl
   if (content.kind !== 'record') return;
   const { record } = content;
   if (record.record === 'release') machine.upgrade?.(record.release, entry.stampMs);
-  else if (record.record !== 'servers' && membership.apply(record) && record.record === 'found')
+  else if (record.record === 'servers') addressBook.apply(record);
+  else if (membership.apply(record) && record.record === 'found')
     membership.saveConf(foundingConf(record.servers));
 }
 
 /** Describes the membership. It is empty for primary-backup, where the monitors track the members. */
-const describeCluster = (membership: Membership): object => ({
+const describeCluster = ({ membership, addressBook: { witnesses } }: Cluster): object => ({
+  ...(witnesses.ids.length > 0 && { witnesses }),
   clusterId: membership.clusterId,
   founders: membership.foundingServers,
   members: membership.loadConf(),

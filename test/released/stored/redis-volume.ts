@@ -1,6 +1,7 @@
 /** Checks the directories of `kvraft redis-server`, which have Redis's files and kvraft's newer data. From release 5. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempDisposableSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { StatusRow } from '#dist/server/status/status.js';
 import { kvraftIn, Program } from '../../support/command.ts';
@@ -8,6 +9,7 @@ import { freePorts } from '../../support/ports.ts';
 import { executableOf, STEADY, until } from '../../support/processes.ts';
 import { root } from '../../support/root.ts';
 import { RedisConnection, type Reply } from '../interfaces/redis-connection.ts';
+import { readFolders } from './folders.ts';
 import { describeRedis } from './redis-keys.ts';
 
 const START_MS_MAX = 120_000;
@@ -22,6 +24,8 @@ export interface SavedVolume {
 export interface SavedReplicaSet {
   readonly members: readonly object[];
   readonly keys: object;
+  /** What the primary has stored, including the recorded Sentinels. From release 7. */
+  readonly stored?: object;
 }
 
 export const MEMBERS = ['primary', 'first-replica', 'second-replica'];
@@ -96,6 +100,8 @@ export function untilReply(
   );
 }
 
+const temporaryDirectory = () => mkdtempDisposableSync(join(tmpdir(), 'kvraft-released-'));
+
 /** Keeps a busy machine from causing an election. */
 export const STEADY_VARIABLES = { KVRAFT_ELECTION_TIMEOUT_MS: `${STEADY.electionTimeoutMs}` };
 
@@ -108,6 +114,7 @@ export async function withReplicaSet<T>(
   count: number,
   use: (ports: readonly number[]) => Promise<T>,
 ): Promise<T> {
+  using sentinelDirectory = temporaryDirectory();
   const servers: RedisServer[] = [];
   try {
     for (const name of MEMBERS.slice(0, count)) {
@@ -118,16 +125,15 @@ export async function withReplicaSet<T>(
     }
     for (const { port } of servers) await untilReply(port, [['DEL', 'none']], /:0/);
     const ports = servers.map(({ port }) => port);
-    if (count === 2) servers.push(await startSentinel(cwd, ports[0] ?? 0));
+    if (count === 2) servers.push(await startSentinel(sentinelDirectory.path, ports[0] ?? 0));
     return await use(ports);
   } finally {
     await Promise.all(servers.map((server) => server.stop()));
   }
 }
 
-/** Its own state is bound to its directory, so a copy has no use for it. Returns once it can grant a failover. */
-async function startSentinel(parent: string, primaryPort: number): Promise<RedisServer> {
-  const cwd = mkdtempSync(join(parent, 'sentinel-'));
+/** Starts a new Sentinel, because a Sentinel ignores copied state. Returns once it can grant a failover. */
+async function startSentinel(cwd: string, primaryPort: number): Promise<RedisServer> {
   writeFileSync(join(cwd, 'sentinel.conf'), `sentinel monitor shop 127.0.0.1 ${primaryPort} 1\n`);
   const sentinel = await startRedisServer(root, cwd, ['sentinel.conf', '--sentinel']);
   await untilReply(sentinel.port, [['SENTINEL', 'CKQUORUM', 'shop']], /OK/).catch(async (error: unknown) => {
@@ -154,11 +160,24 @@ export const describeMembers = (cwd: string, count: number): Promise<object[]> =
     START_MS_MAX,
   );
 
-export const checkReplicaSet = (cwd: string, { members, keys }: SavedReplicaSet): Promise<void> =>
-  withReplicaSet(cwd, members.length, async (ports) => {
+/** The contents of the stopped primary's data directory. */
+export async function describePrimary(cwd: string): Promise<object> {
+  using copy = temporaryDirectory();
+  cpSync(join(cwd, 'primary', 'kvraft'), copy.path, { recursive: true });
+  const { contents } = await readFolders(copy.path, 'raft');
+  return JSON.parse(JSON.stringify(contents)) as object;
+}
+
+export async function checkReplicaSet(
+  cwd: string,
+  { members, keys, stored }: SavedReplicaSet,
+): Promise<void> {
+  if (stored !== undefined) assert.deepEqual(await describePrimary(cwd), stored);
+  await withReplicaSet(cwd, members.length, async (ports) => {
     assert.deepEqual(await describeMembers(cwd, members.length), members);
     for (const port of ports) {
       using redis = new RedisConnection(port);
       assert.deepEqual(await describeRedis(redis), keys);
     }
   });
+}

@@ -137,7 +137,7 @@ export async function recordReplaced(file: string): Promise<void> {
   await cluster.kill('SIGKILL', 0);
   await packWithLog(file, cluster, checkpointed);
   const about =
-    'A server whose data a restore has replaced, with a format for dumps, and a conditional change of a quota in the log.';
+    'A server whose data a restore has replaced, with `redisRdbVersion`, and a conditional change of a quota in the log.';
   await describe(file, cluster, { about, probes, data });
 }
 

@@ -4,7 +4,13 @@ import { join } from 'node:path';
 import { root } from '../../../support/root.ts';
 import { RedisConnection } from '../../interfaces/redis-connection.ts';
 import { describeRedis, FURTHER_DATABASE } from '../redis-keys.ts';
-import { describeMembers, MEMBERS, startRedisServer, withReplicaSet } from '../redis-volume.ts';
+import {
+  describeMembers,
+  describePrimary,
+  MEMBERS,
+  startRedisServer,
+  withReplicaSet,
+} from '../redis-volume.ts';
 import { inFolder } from './files.ts';
 import { putCollections, putFieldsAndLibrary, run } from './redis-keys.ts';
 import { saveJson } from './save.ts';
@@ -67,10 +73,11 @@ const recordMembers = (file: string, count: number, about: string): Promise<void
   inFolder(file, async (folder) => {
     for (const name of MEMBERS.slice(0, count)) mkdirSync(join(folder, name));
     await writeSnapshot(join(folder, 'primary'), []);
-    await withReplicaSet(folder, count, async (ports) => {
+    const served = await withReplicaSet(folder, count, async (ports) => {
       const members = await describeMembers(folder, count);
       using redis = new RedisConnection(ports.at(-1) ?? 0);
       await run(redis, 'SET', 'replaced', 'through a replica');
-      await saveJson(file, { about, members, keys: await describeRedis(redis) });
+      return { members, keys: await describeRedis(redis) };
     });
+    await saveJson(file, { about, ...served, stored: await describePrimary(folder) });
   });
