@@ -7,14 +7,20 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { after, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { generateIdentity, generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { KvraftError } from '../common/errors.ts';
-import { decrypted, loadIdentities, loadRecipients, type RecipientOptions } from './encryption.ts';
+import {
+  decrypted,
+  loadIdentities,
+  loadRecipients,
+  recipientsOf,
+  type RecipientOptions,
+} from './encryption.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 after(() => rmSync(directory, { recursive: true }));
 
-const [secret, otherSecret] = [await generateIdentity(), await generateIdentity()];
+const [secret, otherSecret] = [await generateX25519Identity(), await generateX25519Identity()];
 const recipient = await identityToRecipient(secret);
 const plain = randomBytes(70_000);
 
@@ -48,6 +54,19 @@ test('key files can have comments, blanks, CRLF, a byte order mark and UTF-16', 
 test('each recipient can decrypt', async () => {
   const bytes = await encrypt({ recipient: [`${recipient}, ${await identityToRecipient(otherSecret)}\r`] });
   for (const key of [secret, otherSecret]) assert.deepEqual(await decrypt(bytes, saved(key)), plain);
+});
+
+test('post-quantum keys work, but not together with classic ones', async () => {
+  const hybrid = await generateIdentity();
+  const hybridRecipient = await identityToRecipient(hybrid);
+  assert.deepEqual(await decrypt(await encrypt({ recipient: [hybridRecipient] }), saved(hybrid)), plain);
+  await assert.rejects(loadRecipients({ recipient: [hybridRecipient, recipient] }), {
+    code: 'INVALID_ARGUMENT',
+    message: /mix post-quantum and classic/,
+  });
+  // A restore encrypts its copy to its identities, which include both kinds after a change of keys.
+  const both = saved(`${secret}\n${hybrid}`);
+  assert.deepEqual(await decrypt(await encrypt({ recipient: await recipientsOf(both) }), both), plain);
 });
 
 test('unusable keys are refused without being printed', async () => {

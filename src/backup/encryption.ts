@@ -81,6 +81,10 @@ export async function loadRecipients({
       throw invalid(`${key.origin}: this is a secret key; use its public key, which age-keygen -y prints`);
     addKey(key, 'a complete age public key (age1…)', (text) => encrypter.addRecipient(text));
   }
+  // The library checks the combination of the keys only when it encrypts.
+  await encrypter.encrypt('').catch((error: unknown) => {
+    throw invalid(`cannot encrypt to these keys: ${messageOf(error)}`);
+  });
   return async function* (chunks) {
     yield* await encrypter.encrypt(ReadableStream.from(chunks));
   };
@@ -101,11 +105,13 @@ const secretKeysIn = (file: string): Key[] =>
     `${file} contains no secret key`,
   );
 
-/** The public keys for files that `loadIdentities` has accepted. */
+/** The public keys for files that `loadIdentities` has accepted. Post-quantum keys cannot be mixed with others, and take precedence. */
 export async function recipientsOf(files: readonly string[] = []): Promise<string[]> {
   if (files.length === 0) return [];
   const { identityToRecipient } = await import('age-encryption');
-  return Promise.all(files.flatMap(secretKeysIn).map(({ text }) => identityToRecipient(text)));
+  const all = await Promise.all(files.flatMap(secretKeysIn).map(({ text }) => identityToRecipient(text)));
+  const postQuantum = all.filter((recipient) => recipient.startsWith('age1pq1'));
+  return postQuantum.length > 0 ? postQuantum : all;
 }
 
 /** Decrypts a stream if its content is encrypted. Throws `STORE_DAMAGED` if it was altered or truncated. */
