@@ -4,6 +4,7 @@ import { createPrng } from '../../../base/prng.ts';
 import { AccessScript } from '#test/support/state/access/access-script.js';
 import { decodeReply, parseReply, type RpcWatchPage } from '../../../api/rpc/rpc-replies.ts';
 import { encodeRequest, type Op } from '../../../api/rpc/rpc-requests.ts';
+import { encodeCommand } from '../../../state/commands.ts';
 import { MIB, RpcBench, set, type RpcTestClient } from '#test/support/server/protocols/rpc/connection.js';
 import { largeCase, sample, soak } from '#test/support/full.js';
 
@@ -254,13 +255,18 @@ test(
   () => {
     for (const [writes, code] of [
       [20, 'ok'],
-      [65, 'COMPACTED'],
+      [100, 'COMPACTED'],
     ] as const) {
       const bench = new RpcBench();
       const [writer, client] = [bench.welcomed(), bench.welcomed()];
       write(bench, writer, [set('k')]);
       client.ask({ type: 'watch', prefix: '', from: 2 });
       for (let i = 0; i < writes; i++) writer.batch([set('k', MIB)]);
+      bench.replicator.apply();
+      // A compaction keeps the most recent changes for watches.
+      const { machine } = bench.replicator;
+      machine.apply(encodeCommand({ command: 'compact', version: machine.version + 1 }), 5_000);
+      machine.save();
       bench.answer();
       assert.equal(client.takeCode(), code);
     }
