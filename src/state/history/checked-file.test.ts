@@ -35,7 +35,10 @@ const everything = { start: '', end: null, limit: 1_000, bytesMax: Infinity };
 /** Returns all keys at a version, or null if the read reports damage. */
 function readAt(machine: KvStateMachine, at: number): string | null {
   try {
-    return JSON.stringify(machine.range(everything, { at }));
+    const { entries, ...page } = machine.range(everything, { at });
+    // A value can be a Buffer or a plain Uint8Array, whose JSON differs.
+    const keys = entries.map(({ key, record }) => [key, { ...record, value: Buffer.from(record.value) }]);
+    return JSON.stringify([page, keys]);
   } catch (error) {
     if (error instanceof KvraftError && error.code === 'STORE_DAMAGED') return null;
     throw error;
@@ -43,7 +46,7 @@ function readAt(machine: KvStateMachine, at: number): string | null {
 }
 
 test(
-  'a damaged history file is detected by the state check and never produces a wrong result',
+  'a damaged history or value file is detected by the state check and never produces a wrong result',
   largeCase,
   () => {
     const storage = saved();
@@ -61,7 +64,7 @@ test(
       damaged.put(chunk, bytes);
       assert.throws(() => checkState(damaged.copy()), {
         code: 'STORE_DAMAGED',
-        message: /^history file [\da-f]{10} is damaged from byte \d+ to \d+/,
+        message: /^(history file [\da-f]{10}|value file values-[\da-f]{8}) is damaged from byte \d+ to \d+/,
       });
       let machine: KvStateMachine;
       try {
