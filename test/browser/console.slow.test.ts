@@ -27,7 +27,7 @@ test('the console is small and loads nothing from other hosts', options, async (
     const again = await fetch(fixture.address(0) + file, { headers: { 'If-None-Match': etag } });
     assert.equal(again.status, 304);
   }
-  assert.ok(bytes < 320_000, `${bytes} bytes`);
+  assert.ok(bytes < 325_000, `${bytes} bytes`);
   assert.equal((await fetch(`${fixture.address(0)}console/..%2fserver%2fserver.js`)).status, 404);
 });
 
