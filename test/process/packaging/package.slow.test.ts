@@ -113,7 +113,7 @@ test('the package contains every module that an entry point loads, and no tests'
     assert.ok(paths.has(`vendor/lua/${name}`), `Lua's ${name} is not packed`);
   const caches = [...paths].filter((path) => path.endsWith('.cache'));
   assert.deepEqual(caches, [], 'a code cache is specific to one version of Node.js');
-  const ofTests = [...paths].filter((path) => /\.test|\btest-|^dist\/test\//.test(path));
+  const ofTests = [...paths].filter((path) => /\.test|\btest-(?!suites\.md$)|^dist\/test\//.test(path));
   assert.deepEqual(ofTests, []);
 });
 
