@@ -59,11 +59,13 @@ async function reconcileSpotahome(deployment: Operated): Promise<void> {
       `set mymaster auth-pass ${PASSWORD}`,
     ];
     commands.push('set mymaster down-after-milliseconds 5000', 'set mymaster failover-timeout 10000');
+    // The operator resets a Sentinel that lacks replicas. That of Redis 6.2 can have connected before it had the password.
+    commands.push('reset *');
     const replies = await deployment.askSentinel(
       sentinel,
       commands.map((each) => `sentinel ${each}`).join('\n'),
     );
-    assert.equal(replies, 'OK OK OK OK OK');
+    assert.equal(replies, 'OK OK OK OK OK 1');
   }
 }
 
