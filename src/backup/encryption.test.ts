@@ -22,6 +22,8 @@ after(() => rmSync(directory, { recursive: true }));
 
 const [secret, otherSecret] = [await generateX25519Identity(), await generateX25519Identity()];
 const recipient = await identityToRecipient(secret);
+/** The base point of P-256, as the recipient of a hardware key. */
+const HARDWARE_RECIPIENT = 'age1tag1qd43050juykyy3lchnnw2caygre8wqmasyk7kvaq7jsnj3wcnrpfvt5hxye';
 const plain = randomBytes(70_000);
 
 function saved(content: string | Buffer): string[] {
@@ -73,6 +75,7 @@ test('unusable keys are refused without being printed', async () => {
   for (const [load, reason] of [
     [() => loadRecipients({ recipient: [''] }), /recipient 1: invalid key/],
     [() => loadRecipients({ recipient: ['ssh-ed25519 AAAA'] }), /SSH keys/],
+    [() => loadRecipients({ recipient: [HARDWARE_RECIPIENT] }), /plugins are not supported/],
     [() => loadRecipients({ recipientsFile: saved('# none\n') }), /no public key/],
     [() => loadRecipients({ recipientsFile: saved(`\n${secret}`) }), /:2: this is a secret key/],
     [() => loadIdentities(saved(secret.slice(0, -1))), /:1: invalid key/],

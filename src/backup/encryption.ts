@@ -10,6 +10,8 @@ import type { Chunks } from './storage/storage.ts';
 const MAGIC = 'age-encryption.org/';
 const ARMOR = '-----BEGIN AGE ENCRYPTED FILE-----';
 const SECRET_KEY = /AGE-SECRET-KEY-(?:PQ-)?1/i;
+/** The library can encrypt to a hardware key (`age1tag…`), but only a plugin could decrypt that backup. */
+const UNSUPPORTED_KEY = /^(?:ssh-|-----BEGIN|AGE-PLUGIN-|age1(?:yubikey|tag|tagpq)1)/;
 
 export interface RecipientOptions {
   readonly recipient?: readonly string[];
@@ -53,14 +55,13 @@ function required(keys: Key[], message: string): Key[] {
 }
 
 function addKey({ text, origin }: Key, expected: string, add: (text: string) => void): void {
+  const refusal = (advice: string): KvraftError => invalid(`${origin}: invalid key: ${advice}`);
+  if (UNSUPPORTED_KEY.test(text))
+    throw refusal('SSH keys and plugins are not supported; create a key with age-keygen');
   try {
     add(text);
   } catch {
-    const isForeign = /^(?:ssh-|-----BEGIN|AGE-PLUGIN-|age1yubikey1)/.test(text);
-    const advice = isForeign
-      ? 'SSH keys and plugins are not supported; create a key with age-keygen'
-      : `expected ${expected}`;
-    throw invalid(`${origin}: invalid key: ${advice}`);
+    throw refusal(`expected ${expected}`);
   }
 }
 

@@ -5,7 +5,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { timeText } from '#dist/backup/archive/timelines.js';
 import { kvraft, kvraftIn, Program } from '../../support/command.ts';
 import { restorable, startBackup, succeeds } from '../../support/continuous-backup.ts';
@@ -269,7 +269,7 @@ test(
 
 test('a damaged encryption header is not blamed on a key that opens the other objects', async (t) => {
   const { cluster, redis, run } = await redisCluster(t);
-  const [identity, key] = [await generateIdentity(), join(cluster.folder, 'key.txt')];
+  const [identity, key] = [await generateX25519Identity(), join(cluster.folder, 'key.txt')];
   writeFileSync(key, identity);
   const backup = startBackup(
     cluster,
@@ -374,7 +374,7 @@ test(
     cluster.startAll();
     await cluster.leader();
     const [identity, key, location] = [
-      await generateIdentity(),
+      await generateX25519Identity(),
       join(cluster.folder, 'key.txt'),
       's3://backups/live/',
     ];
