@@ -27,8 +27,8 @@ export const roundsOf = ({ rows }: Run, id: string): readonly Round[] =>
 
 /** Formats a number with this many significant digits, and at most one decimal, or two below 1. */
 export function numberText(figure: number, digits = 3): string {
-  const decimals = figure > 0 && figure < 1 ? 2 : figure < 10 ? 1 : 0;
-  return grouped(Number(figure.toPrecision(digits)), decimals);
+  const rounded = Number(figure.toPrecision(digits));
+  return grouped(rounded, rounded > 0 && rounded < 1 ? 2 : rounded < 10 ? 1 : 0);
 }
 
 interface Style {
