@@ -71,12 +71,14 @@ async function stageAt(t: TestContext, release: number, flags: readonly string[]
     admitClients: ignore,
     finishCheckpoint: () => Promise.resolve(),
   };
-  const logger = FailureLog.of({ debug: ignore, info: ignore, warn: ignore, error: ignore }, clock);
+  const warnings: string[] = [];
+  const warn = (_fields: unknown, message: string): void => void warnings.push(message);
+  const logger = FailureLog.of({ debug: ignore, info: ignore, warn, error: ignore }, clock);
   const server = Object.assign(state, { redisHost: () => host });
   const saves = new Saves({ volume, translation, server, clock, logger, onShutdown: ignore });
   const read = (...path: string[]): string => readFileSync(join(directory, ...path), 'utf8');
   return {
-    ...{ state, saves, volume, logger, read },
+    ...{ state, saves, volume, logger, warnings, read },
     isGuarded: () => isGuarded(directory, translation.files),
     pass: async (durationMs: number): Promise<string> => {
       state.nowMs += durationMs;
@@ -132,6 +134,13 @@ test('an append-only file is brought up to date without rules, hourly and at a s
   state.version = 2;
   await saves.leave('default');
   assert.equal(read('appendonly.aof'), 'version 2');
+});
+
+test('the log warns that only saves update an append-only file', async (t) => {
+  for (const setting of ['yes', 'no']) {
+    const { warnings } = await stage(t, '--appendonly', setting);
+    assert.equal(/^appendonly: .*only saves/m.test(warnings.join('\n')), setting === 'yes');
+  }
 });
 
 test('rewrites without an append-only file leave no copies behind, and do not pass for a BGSAVE', async (t) => {

@@ -59,7 +59,8 @@ async function reconcileSpotahome(deployment: Operated): Promise<void> {
       `set mymaster auth-pass ${PASSWORD}`,
     ];
     commands.push('set mymaster down-after-milliseconds 5000', 'set mymaster failover-timeout 10000');
-    // The operator resets a Sentinel that lacks replicas. That of Redis 6.2 can have connected before it had the password.
+    // A Redis 6.2 Sentinel can connect before it has the password, and then finds no replicas. The operator resets
+    // a Sentinel once it notices that; this model resets each one in advance.
     commands.push('reset *');
     const replies = await deployment.askSentinel(
       sentinel,
