@@ -4,7 +4,6 @@
 export type Steps<T> = Generator<undefined, T, undefined>;
 
 const STEP_ITEMS = 2_000;
-const STEP_BYTES = 1024 * 1024;
 
 /** Runs all steps without a pause. */
 export function atOnce<T>(steps: Steps<T>): T {
@@ -32,21 +31,4 @@ export function* sortInSteps<T>(items: readonly T[], compare: (a: T, b: T) => nu
     if (merged.push((isLeft ? left[l++] : right[r++]) as T) % STEP_ITEMS === 0) yield;
   }
   return merged;
-}
-
-export const totalBytes = (chunks: readonly Uint8Array[]): number =>
-  chunks.reduce((bytes, { length }) => bytes + length, 0);
-
-export function* concatInSteps(chunks: readonly Uint8Array[]): Steps<Buffer> {
-  const whole = Buffer.allocUnsafe(totalBytes(chunks));
-  let at = 0;
-  let pausedAt = 0;
-  for (const chunk of chunks) {
-    whole.set(chunk, at);
-    at += chunk.length;
-    if (at - pausedAt < STEP_BYTES) continue;
-    pausedAt = at;
-    yield;
-  }
-  return whole;
 }

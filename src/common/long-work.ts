@@ -23,3 +23,9 @@ const COUNTED_CHUNK_BYTES_MIN = 16 * 1024;
 export function countChunk({ length }: { readonly length: number }): void {
   if (length >= COUNTED_CHUNK_BYTES_MIN) longWork.beforeAllocation(length);
 }
+
+/** Copies a value that belongs to the store. */
+export function copyOfValue(value: Uint8Array): Buffer {
+  countChunk(value);
+  return Buffer.from(value);
+}

@@ -45,7 +45,7 @@ async function sendTo(socket: Socket, commands: Buffer): Promise<boolean> {
   return REFUSAL.test(tail);
 }
 
-async function startServer(t: TestContext, mib: number) {
+async function startServer(t: TestContext, mib: number, peakBytesMax = mib * MIB) {
   const settings = { requestTimeoutMs: 600_000, historyBytesMax: 64 * MIB };
   const { cluster, ports: all, assertAlive } = await limitedCluster(t, 1, mib * MIB, settings);
   const ports = all[0]!;
@@ -78,6 +78,7 @@ async function startServer(t: TestContext, mib: number) {
     const tookMs = Math.round(performance.now() - startMs);
     t.diagnostic(`${name}: ${isRefused ? 'refused' : 'answered'} in ${tookMs} ms, ${peakBytes >> 20} MiB`);
     assertAlive(name);
+    assert(peakBytes <= peakBytesMax, `${name} took the server to ${peakBytes >> 20} MiB`);
     if (isRefused) assert.equal(await versionNow(), before, `${name} was refused, but changed the store`);
     return isRefused;
   };
@@ -329,4 +330,31 @@ for (const mib of LIMITS_MIB) {
       await http('an HTTP deletion', ports.HttpPort, '/v1/keys?prefix=key/', { method: 'DELETE' });
     },
   );
+
+  test(`${mib} MiB: the largest responses of etcd's gateway leave a margin`, { skip }, async (t) => {
+    const { cluster, ports, observe } = await startServer(t, mib, 0.8 * mib * MIB);
+    await using db = await connect({ servers: `127.0.0.1:${cluster.address(0).ClientPort}` });
+    const all = { key: btoa('key/'), range_end: btoa('key0') };
+    /** A server with 256 MiB refuses a response with a few more values. */
+    const count = 21;
+    /** Returns once the values have arrived, because a watch never ends. */
+    const request = (name: string, path: string, body: object): Promise<boolean> =>
+      observe(name, async () => {
+        const url = `http://127.0.0.1:${ports.EtcdPort}/v3/${path}`;
+        const response = await fetch(url, { method: 'POST', body: JSON.stringify(body) });
+        let bytes = 0;
+        for await (const chunk of response.body!)
+          if ((bytes += chunk.length) > (4 / 3) * count * MIB) return false;
+        throw new Error(`the response has status ${response.status}, and only ${bytes} bytes`);
+      });
+    for (const _ of range(3)) {
+      for (const at of range(count)) await db.put(`key/${at}`, value);
+      await request('a range', 'kv/range', all);
+      await request('a sorted range', 'kv/range', { ...all, sort_target: 'VALUE' });
+      await request('a transaction', 'kv/txn', { success: [{ request_range: all }] });
+      const from = (await cluster.status(0))!.version + 2;
+      await request('a deletion', 'kv/deleterange', { ...all, prev_kv: true });
+      await request('a watch', 'watch', { create_request: { ...all, start_revision: from, prev_kv: true } });
+    }
+  });
 }

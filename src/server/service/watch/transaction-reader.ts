@@ -1,3 +1,4 @@
+import { copyOfValue } from '../../../common/long-work.ts';
 import type { Change, ChangeEvent } from '../../../state/format/change-event.ts';
 import { scopeOfKey } from '../../../state/format/history-shares.ts';
 import type { RecordView } from '../../../state/format/records.ts';
@@ -204,6 +205,6 @@ const NO_RANGES: readonly KeyRange[] = [];
 /** Values belong to the store, and are valid only in the turn in which they were read. */
 function copyOf(change: ChangeEvent, withPrevious: boolean): ChangeEvent {
   const copy = (record: RecordView | null = null): RecordView | null =>
-    record && { ...record, value: Buffer.from(record.value) };
+    record && { ...record, value: copyOfValue(record.value) };
   return { ...change, record: copy(change.record), previous: withPrevious ? copy(change.previous) : null };
 }

@@ -10,7 +10,7 @@ export interface HttpReply {
   /** Sends a complete response. */
   send(status: number, fields: HttpFields, body: string | Buffer): void;
   /** Sends part of a streaming JSON response. */
-  write(text: string): void;
+  write(bytes: Buffer): void;
   /** Ends a streaming response. */
   end(): void;
 }

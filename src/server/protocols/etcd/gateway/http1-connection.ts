@@ -166,9 +166,9 @@ class Http1Exchange implements HttpReply, CallHost {
     this.#count();
   }
 
-  write(text: string): void {
+  write(bytes: Buffer): void {
     this.#begin();
-    this.#request.write(Buffer.from(text));
+    this.#request.write(bytes);
     this.#count();
   }
 

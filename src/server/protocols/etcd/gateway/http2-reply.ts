@@ -33,9 +33,9 @@ export class Http2Reply implements HttpReply {
     this.#stream.data(body, NO_TRAILERS);
   }
 
-  write(text: string): void {
+  write(bytes: Buffer): void {
     this.#begin();
-    this.#stream.data(Buffer.from(text));
+    this.#stream.data(bytes);
   }
 
   end(): void {

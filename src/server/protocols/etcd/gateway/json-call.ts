@@ -1,11 +1,11 @@
-import type { Steps } from '../../../../base/steps.ts';
+import { atOnce, type Steps } from '../../../../base/steps.ts';
 import type { KvraftError } from '../../../../common/errors.ts';
 import { countChunk } from '../../../../common/long-work.ts';
 import { BodyBuffer } from '../../../../api/wire/body-buffer.ts';
 import { EtcdError, grpcCode, refusal } from '../etcd-error.ts';
 import type { GrpcMethod } from '../grpc/grpc-method.ts';
 import { ServedCall, type CallHost } from '../served-call.ts';
-import { fromJson, JsonFault, toJson } from '../wire/json.ts';
+import { fromJson, JsonFault } from '../wire/json.ts';
 import { jsonInSteps } from '../wire/large-messages.ts';
 import type { Draft } from '../wire/message.ts';
 import { encodeMessage } from '../wire/protobuf.ts';
@@ -74,10 +74,7 @@ export class JsonCall extends ServedCall {
   }
 
   answer(response: Draft<unknown>): void {
-    if (this.isOver) return;
-    const json = toJson(this.method.response, response as object);
-    this.finish(grpcCode.ok);
-    answerJson(this.#reply, 200, json);
+    if (!this.isOver) atOnce(this.answerInSteps(response));
   }
 
   *answerInSteps(response: Draft<unknown>): Steps<void> {
@@ -90,7 +87,7 @@ export class JsonCall extends ServedCall {
   /** Each response of a stream is one line. */
   send(response: Draft<unknown>): void {
     if (this.isOver) return;
-    this.#reply.write(`${JSON.stringify({ result: toJson(this.method.response, response as object) })}\n`);
+    this.#reply.write(atOnce(jsonInSteps(this.method.response, response, '{"result":', '}\n')));
     this.responded();
   }
 
@@ -106,7 +103,8 @@ export class JsonCall extends ServedCall {
     this.finish(code);
     const status = httpStatuses[code] ?? 500;
     if (!this.#reply.hasBegun) return answerJson(this.#reply, status, { error: message, code, message });
-    this.#reply.write(`${JSON.stringify({ error: { grpc_code: code, http_code: status, message } })}\n`);
+    const line = JSON.stringify({ error: { grpc_code: code, http_code: status, message } });
+    this.#reply.write(Buffer.from(`${line}\n`));
     this.#reply.end();
   }
 

@@ -1,5 +1,6 @@
 import { atOnce, mapInSteps, sortInSteps, type Steps } from '../../../../base/steps.ts';
 import type { Clock } from '../../../../base/clock.ts';
+import { copyOfValue } from '../../../../common/long-work.ts';
 import type { MemoryAccount } from '../../../../common/memory-account.ts';
 import type { RangePage } from '../../../../state/keys/range.ts';
 import { isPlain, orderOf, satisfies, selectKeys } from '../../../../state/txn/select-keys.ts';
@@ -253,7 +254,7 @@ export class RangeReader {
 
   #copyBorrowed(): void {
     for (const found of this.#borrowed.splice(0))
-      if (found.value.length > 0) found.value = Buffer.from(found.value);
+      if (found.value.length > 0) found.value = copyOfValue(found.value);
   }
 
   #charge(bytes: number): void {

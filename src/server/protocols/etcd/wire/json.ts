@@ -2,6 +2,7 @@
  * The JSON encoding of etcd's gateway: fields by their protobuf names, 64-bit numbers as strings, bytes in
  * base64, and default values omitted.
  */
+import { bufferOf } from '../../../../base/buffer-of.ts';
 import { describe } from '../../../../common/describe.ts';
 import { parseJson } from '../../../../common/json.ts';
 import { isEnum, messageIn, saturated, type Draft, type Message, type MessageField } from './message.ts';
@@ -36,7 +37,7 @@ function written(field: MessageField, value: unknown): unknown {
   switch (field.kind) {
     case 'bytes':
       return (
-        typeof value === 'string' ? Buffer.from(value, 'latin1') : Buffer.from(value as Uint8Array)
+        typeof value === 'string' ? Buffer.from(value, 'latin1') : bufferOf(value as Uint8Array)
       ).toString('base64');
     case 'int64':
     case 'uint64':

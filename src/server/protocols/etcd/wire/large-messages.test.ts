@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { atOnce } from '../../../../base/steps.ts';
+import { longWork } from '../../../../common/long-work.ts';
 import { toJson } from './json.ts';
 import { encodeInSteps, jsonInSteps } from './large-messages.ts';
 import { TxnResponse } from './messages/kv.ts';
@@ -24,4 +25,15 @@ test('a message that is encoded in steps has the same bytes', () => {
   }
   for (const steps of [encodeInSteps(TxnResponse, large, 0), jsonInSteps(TxnResponse, large)])
     assert.ok([...steps].length > 10);
+});
+
+test('the collector can run after each value of a large message, and again while the result fills', (t) => {
+  const kvs = Array.from({ length: 10 }, () => ({ key: 'k', value: Buffer.alloc(300_000) }));
+  const value = { responses: [{ response_range: { kvs } }] };
+  for (const steps of [encodeInSteps(TxnResponse, value, 5), jsonInSteps(TxnResponse, value, '[', ']')]) {
+    const { mock } = t.mock.method(longWork, 'beforeAllocation');
+    atOnce(steps);
+    assert.equal(mock.callCount(), 2 * kvs.length);
+    mock.restore();
+  }
 });

@@ -1,6 +1,10 @@
-/** Encodes a large message in steps. The ordinary encoders do the work, on a few items of one field at a time. */
+/**
+ * Encodes a large message in steps. The ordinary encoders do the work, on a few items of one field at a time. Their garbage is several
+ * times the size of the message, so each chunk is reported to the collector.
+ */
 import protobuf from 'protobufjs/light.js';
-import { concatInSteps, totalBytes, type Steps } from '../../../../base/steps.ts';
+import type { Steps } from '../../../../base/steps.ts';
+import { countChunk } from '../../../../common/long-work.ts';
 import { toJson } from './json.ts';
 import { messageIn, type Message, type MessageField } from './message.ts';
 import { encodeMessage } from './protobuf.ts';
@@ -10,6 +14,7 @@ type Fields = Readonly<Record<string, unknown>>;
 /** Work is counted in bytes, plus a fixed amount for each value. */
 const VALUE_WORK = 64;
 const STEP_WORK = 256 * 1024;
+const STEP_COPIED_BYTES = 1024 * 1024;
 const LENGTH_DELIMITED = 2;
 
 /** A part of one field: either a message with only some of its items, or one item that needs several steps itself. */
@@ -49,12 +54,36 @@ function* partsOf(field: MessageField, value: Fields): Generator<Part, undefined
   if (batch.length > 0) yield takeBatch();
 }
 
+const totalBytes = (chunks: readonly Uint8Array[]): number =>
+  chunks.reduce((bytes, { length }) => bytes + length, 0);
+
+function append(chunks: Uint8Array[], chunk: Uint8Array): void {
+  countChunk(chunk);
+  chunks.push(chunk);
+}
+
+/** Empties the list, so that the chunks can be collected while the result fills. The message then never takes its size twice. */
+function* concatInSteps(chunks: Uint8Array[]): Steps<Buffer> {
+  const whole = Buffer.allocUnsafe(totalBytes(chunks));
+  let at = 0;
+  let pausedAt = 0;
+  chunks.reverse();
+  for (let chunk = chunks.pop(); chunk !== undefined; chunk = chunks.pop()) {
+    countChunk(chunk);
+    whole.set(chunk, at);
+    at += chunk.length;
+    if (at - pausedAt < STEP_COPIED_BYTES) continue;
+    pausedAt = at;
+    yield;
+  }
+  return whole;
+}
+
 /** Like `encodeMessage`. */
 export function* encodeInSteps(message: Message, value: unknown, bytesInFront: number): Steps<Buffer> {
-  return yield* concatInSteps([
-    Buffer.alloc(bytesInFront),
-    ...(yield* protobufChunks(message, value as Fields)),
-  ]);
+  const chunks = yield* protobufChunks(message, value as Fields);
+  chunks.unshift(Buffer.alloc(bytesInFront));
+  return yield* concatInSteps(chunks);
 }
 
 /** In Protocol Buffers, concatenating messages concatenates their lists. */
@@ -62,7 +91,7 @@ function* protobufChunks(message: Message, value: Fields): Steps<Uint8Array[]> {
   const chunks: Uint8Array[] = [];
   for (const field of message.fields) {
     for (const part of partsOf(field, value)) {
-      if ('small' in part) chunks.push(encodeMessage(message, part.small));
+      if ('small' in part) append(chunks, encodeMessage(message, part.small));
       else {
         const inner = yield* protobufChunks(part.type, part.large);
         const tag = (field.number << 3) | LENGTH_DELIMITED;
@@ -75,10 +104,15 @@ function* protobufChunks(message: Message, value: Fields): Steps<Uint8Array[]> {
   return chunks;
 }
 
-/** Returns the text of `toJson` in UTF-8. */
-export function* jsonInSteps(message: Message, value: unknown): Steps<Buffer> {
-  const chunks: Buffer[] = [];
-  yield* writeJson(message, value as Fields, (text) => void chunks.push(Buffer.from(text)));
+/** Returns the text of `toJson` between `before` and `after`, in UTF-8. */
+export function* jsonInSteps(message: Message, value: unknown, before = '', after = ''): Steps<Buffer> {
+  if (workOf(value) <= STEP_WORK)
+    return Buffer.from(before + JSON.stringify(toJson(message, value as Fields)) + after);
+  const chunks: Uint8Array[] = [];
+  const write = (text: string): void => append(chunks, Buffer.from(text));
+  write(before);
+  yield* writeJson(message, value as Fields, write);
+  write(after);
   return yield* concatInSteps(chunks);
 }
 
