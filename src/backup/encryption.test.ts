@@ -75,7 +75,7 @@ test('unusable keys are refused without being printed', async () => {
   for (const [load, reason] of [
     [() => loadRecipients({ recipient: [''] }), /recipient 1: invalid key/],
     [() => loadRecipients({ recipient: ['ssh-ed25519 AAAA'] }), /SSH keys/],
-    [() => loadRecipients({ recipient: [HARDWARE_RECIPIENT] }), /plugins are not supported/],
+    [() => loadRecipients({ recipient: [HARDWARE_RECIPIENT] }), /hardware keys/],
     [() => loadRecipients({ recipientsFile: saved('# none\n') }), /no public key/],
     [() => loadRecipients({ recipientsFile: saved(`\n${secret}`) }), /:2: this is a secret key/],
     [() => loadIdentities(saved(secret.slice(0, -1))), /:1: invalid key/],

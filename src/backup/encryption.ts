@@ -57,7 +57,7 @@ function required(keys: Key[], message: string): Key[] {
 function addKey({ text, origin }: Key, expected: string, add: (text: string) => void): void {
   const refusal = (advice: string): KvraftError => invalid(`${origin}: invalid key: ${advice}`);
   if (UNSUPPORTED_KEY.test(text))
-    throw refusal('SSH keys and plugins are not supported; create a key with age-keygen');
+    throw refusal('SSH keys, hardware keys and plugins are not supported; create a key with age-keygen');
   try {
     add(text);
   } catch {
