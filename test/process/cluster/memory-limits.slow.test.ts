@@ -331,30 +331,53 @@ for (const mib of LIMITS_MIB) {
     },
   );
 
-  test(`${mib} MiB: the largest responses of etcd's gateway leave a margin`, { skip }, async (t) => {
-    const { cluster, ports, observe } = await startServer(t, mib, 0.8 * mib * MIB);
+  test(`${mib} MiB: the largest responses in JSON leave a margin`, { skip }, async (t) => {
+    const { cluster, ports, observe, send } = await startServer(t, mib, 0.8 * mib * MIB);
     await using db = await connect({ servers: `127.0.0.1:${cluster.address(0).ClientPort}` });
+    const versionNow = async (): Promise<number> => (await cluster.status(0))!.version;
+    /** Returns once these bytes have arrived, because a stream never ends. */
+    const read = async (response: Response, bytesMin: number): Promise<boolean> => {
+      let bytes = 0;
+      for await (const chunk of response.body!) if ((bytes += chunk.length) > bytesMin) return false;
+      throw new Error(`the response has status ${response.status}, and only ${bytes} bytes`);
+    };
+
     const all = { key: btoa('key/'), range_end: btoa('key0') };
-    /** A server with 256 MiB refuses a response with a few more values. */
-    const count = 21;
-    /** Returns once the values have arrived, because a watch never ends. */
-    const request = (name: string, path: string, body: object): Promise<boolean> =>
-      observe(name, async () => {
-        const url = `http://127.0.0.1:${ports.EtcdPort}/v3/${path}`;
-        const response = await fetch(url, { method: 'POST', body: JSON.stringify(body) });
-        let bytes = 0;
-        for await (const chunk of response.body!)
-          if ((bytes += chunk.length) > (4 / 3) * count * MIB) return false;
-        throw new Error(`the response has status ${response.status}, and only ${bytes} bytes`);
-      });
-    for (const _ of range(3)) {
+    // Up to 16 MiB are encoded in one turn. A server with 256 MiB refuses more than 25 MiB.
+    for (const count of [15, 15, 21, 21]) {
+      const etcd = (name: string, path: string, body: object): Promise<boolean> =>
+        observe(`${name} of ${count} MiB`, async () => {
+          const init = { method: 'POST', body: JSON.stringify(body) };
+          return read(
+            await fetch(`http://127.0.0.1:${ports.EtcdPort}/v3/${path}`, init),
+            (4 / 3) * count * MIB,
+          );
+        });
       for (const at of range(count)) await db.put(`key/${at}`, value);
-      await request('a range', 'kv/range', all);
-      await request('a sorted range', 'kv/range', { ...all, sort_target: 'VALUE' });
-      await request('a transaction', 'kv/txn', { success: [{ request_range: all }] });
-      const from = (await cluster.status(0))!.version + 2;
-      await request('a deletion', 'kv/deleterange', { ...all, prev_kv: true });
-      await request('a watch', 'watch', { create_request: { ...all, start_revision: from, prev_kv: true } });
+      await etcd('a range', 'kv/range', all);
+      await etcd('a sorted range', 'kv/range', { ...all, sort_target: 'VALUE' });
+      await etcd('a transaction', 'kv/txn', { success: [{ request_range: all }] });
+      const from = (await versionNow()) + 2;
+      await etcd('a deletion', 'kv/deleterange', { ...all, prev_kv: true });
+      await etcd('a watch', 'watch', { create_request: { ...all, start_revision: from, prev_kv: true } });
     }
+
+    // As text, each zero byte of a bitmap takes six bytes.
+    assert(!(await send([words(`SETBIT bitmap ${64 * MIB - 1} 0`), words('APPEND bitmap a')])));
+    const get = (path: string): Promise<Response> => fetch(`http://127.0.0.1:${ports.HttpPort}/v1/${path}`);
+    const list = 'keys?prefix=redis/0/bitmap&values=text';
+    for (const [path, copies] of [
+      [list, 1],
+      [`${list}&delimiter=/`, 1],
+      ['history/redis/0/bitmap?values=text', 2],
+      [`changes?values=text&previous=true&from=${await versionNow()}`, 2],
+    ] as const)
+      await observe(path, async () => read(await get(path), copies * 48 * MIB));
+    await observe('lists of many clients that do not read', async () => {
+      const responses = await Promise.all(range(50).map(() => get(list)));
+      assert(responses.some(({ ok }) => ok) && responses.every(({ ok, status }) => ok || status === 503));
+      await Promise.all(responses.map(async ({ body }) => body?.cancel()));
+      return false;
+    });
   });
 }

@@ -4,6 +4,7 @@ import type { RecordView } from '../../../state/format/records.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { ReadScope } from '../../service/watch/read-scope.ts';
 import { writtenValue, type ValueStyle } from './http-values.ts';
+import { jsonParts, type TextPart } from './large-json.ts';
 
 /** The id includes the read scope unless the client can read all watched keys. */
 export const idLine = (version: number, scope?: ReadScope): string =>
@@ -39,5 +40,8 @@ export function dataOf({ version, type, key, record, previous }: ChangeEvent, wr
   };
 }
 
-export const eventText = (change: ChangeEvent, scope: ReadScope, write: Writing): string =>
-  `${idLine(change.version, scope)}event: ${change.type}\ndata: ${JSON.stringify(dataOf(change, write))}\n\n`;
+export const eventText = (change: ChangeEvent, scope: ReadScope, write: Writing): TextPart[] => [
+  `${idLine(change.version, scope)}event: ${change.type}\ndata: `,
+  ...jsonParts(dataOf(change, write)),
+  '\n\n',
+];

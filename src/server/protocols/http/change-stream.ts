@@ -8,6 +8,7 @@ import type { Watch, WatchRequest, WatchSink } from '../../service/watch/watch.t
 import { idLine } from './change-events.ts';
 import type { HttpStream, HttpStreamHost } from './http-stream.ts';
 import type { ValueStyle } from './http-values.ts';
+import type { BodyPart } from './large-json.ts';
 
 /** The delay before a stream reopens a watch that failed for a temporary reason. */
 const RETRY_MS = 1_000;
@@ -29,7 +30,7 @@ export interface StreamQuery {
 }
 
 export interface EventPage extends Page {
-  readonly text: Buffer;
+  readonly text: readonly BodyPart[];
   /** The next page follows without a pause. */
   readonly isPartial: boolean;
 }
@@ -127,7 +128,7 @@ export class ChangeStream implements HttpStreamHost, WatchSink<EventPage> {
   deliver({ isEmpty, isPartial, text, next }: EventPage): void {
     // An id without data moves the client's position, and raises no event.
     if (isEmpty) this.#write(`${idLine(next - 1, this.#watch.scope)}\n`);
-    else this.#stream?.write(text);
+    else this.#stream?.write(...text);
     this.#resumeAfter(isEmpty || isPartial ? 0 : this.#query.everyMs);
   }
 

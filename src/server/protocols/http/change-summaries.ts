@@ -51,7 +51,7 @@ function summarize(
     const id = i === summaries.length - 1 ? idLine(page.next - 1, cursor.scope) : '';
     return `${id}event: summary\ndata: ${JSON.stringify({ ...summary, prefix: escapeBytes(summary.prefix) })}\n\n`;
   });
-  return { ...position, text: Buffer.from(events.join('')) };
+  return { ...position, text: [Buffer.from(events.join(''))] };
 }
 
 const ageOf = (madeAtMs: number | null, logTimeMs: number): object =>

@@ -355,6 +355,27 @@ test('a slow client that resumes reading before it is disconnected gets a slow e
   assert.equal((await again)?.data['version'], Number(id) + 1);
 });
 
+test('large values arrive whole and in order, in events, lists and the history', async (t) => {
+  const { service, follow, ask } = await open(t);
+  const [first, second] = ['\0"'.repeat(300_000), '\n'.repeat(400_000)];
+  for (const value of [first, second, 'small']) fill(service, ['k'], Buffer.from(value));
+  fill(service, ['large'], Buffer.from(first));
+  const events = await follow('?prefix=k&from=1&values=text&previous=true');
+  for (const expected of [
+    { version: 1, value: first, previous: null },
+    { version: 2, value: second, previous: { version: 1, value: first } },
+    { version: 3, value: 'small', previous: { version: 2, value: second } },
+  ])
+    assert.deepEqual((await events.next())?.data, { key: 'k', ...expected });
+  assert.deepEqual(await (await ask('GET', '/v1/keys?prefix=large&values=base64')).json(), {
+    keys: [{ key: 'large', version: 4, base64: btoa(first) }],
+    next: null,
+  });
+  assert.partialDeepStrictEqual(await (await ask('GET', '/v1/history/k?before=3&values=text')).json(), {
+    changes: [{ version: 2, value: second, previous: { value: first } }],
+  });
+});
+
 test('idle streams receive heartbeats, and end when the server stops', async (t) => {
   const clock = new ManualClock();
   const { listener } = await start(t, { clock });

@@ -12,6 +12,7 @@ import type { HttpExchange } from './http-exchange.ts';
 import { isAsked, valuesField } from './http-fields.ts';
 import { route, type HttpRoute } from './http-route.ts';
 import type { ValueStyle } from './http-values.ts';
+import { bodyOf, type BodyPart } from './large-json.ts';
 
 /** The pause after each page, in which changes accumulate. */
 const EVERY_MS = { min: 50, max: 10_000 };
@@ -41,7 +42,7 @@ class HttpChanges implements StreamsHost {
   readonly #streams = new Map<ChangeStream, number>();
   /** Pending callbacks, grouped by delay. */
   readonly #callbacks = new Map<number, (() => void)[]>();
-  readonly #texts = new WeakMap<readonly ChangeEvent[], Map<ValueStyle | undefined, Buffer>>();
+  readonly #texts = new WeakMap<readonly ChangeEvent[], Map<ValueStyle | undefined, BodyPart[]>>();
   readonly #summaries: ChangeSummaries;
   /** True while the heartbeat timer is set, which outlasts the last stream by a tick. */
   #isTicking = false;
@@ -98,11 +99,10 @@ class HttpChanges implements StreamsHost {
     if (isNoPage(page)) return page;
     // Cache by the array's identity. Only streams that can read all keys share an array of changes.
     const { changes } = page;
-    const texts = this.#texts.get(changes) ?? new Map<ValueStyle | undefined, Buffer>();
+    const texts = this.#texts.get(changes) ?? new Map<ValueStyle | undefined, BodyPart[]>();
     const write = wholeValues(values);
     const text =
-      texts.get(values) ??
-      Buffer.from(changes.map((change) => eventText(change, cursor.scope, write)).join(''));
+      texts.get(values) ?? bodyOf(changes.flatMap((change) => eventText(change, cursor.scope, write)));
     this.#texts.set(changes, texts.set(values, text));
     return { ...page, text, isPartial: false };
   }

@@ -21,6 +21,7 @@ import type { HttpConnection } from './http-connection.ts';
 import type { HttpHosts } from './http-hosts.ts';
 import { HttpStream, type HttpStreamHost } from './http-stream.ts';
 import type { HttpNeed } from './http-principals.ts';
+import { bodyOf, jsonParts } from './large-json.ts';
 
 /** HTTP statuses for errors with the outcome `not-applied`. Any other such error is safe to retry and gets 503. */
 const statuses: Partial<Record<ErrorCode, number>> = {
@@ -252,20 +253,26 @@ export class HttpExchange implements HttpSender {
   }
 
   /** Starts a streaming response. Returns null for a HEAD request or if the client has disconnected. */
-  stream(type: string, host: HttpStreamHost): HttpStream | null {
+  stream(type: string, host: HttpStreamHost, headers: OutgoingHttpHeaders = {}): HttpStream | null {
     const request = this.#request;
     // A proxy that buffers the whole response would wait forever.
-    request.begin(200, { 'Content-Type': type, 'Cache-Control': 'no-store', 'X-Accel-Buffering': 'no' });
+    request.begin(200, {
+      'Content-Type': type,
+      'Cache-Control': 'no-store',
+      'X-Accel-Buffering': 'no',
+      ...headers,
+    });
     if (this.method === 'HEAD') request.end();
     return request.isOver ? null : new HttpStream(request, this.#connection, host);
   }
 
   answerJson(value: object, headers: OutgoingHttpHeaders = {}): void {
-    this.answer(
-      200,
-      { 'Content-Type': 'application/json', ...headers },
-      Buffer.from(`${JSON.stringify(value)}\n`),
-    );
+    const type = 'application/json';
+    const body = bodyOf([...jsonParts(value), '\n']);
+    if (body.length === 1) return this.answer(200, { 'Content-Type': type, ...headers }, body[0] as Buffer);
+    const stream = this.stream(type, { onCapacity: ignore, stopping: ignore, ended: ignore }, headers);
+    stream?.write(...body);
+    stream?.end();
   }
 
   /** Sends an error response. The status defaults to 504 if the outcome of the request is unknown. */
@@ -288,6 +295,8 @@ export class HttpExchange implements HttpSender {
     this.answer(known, { ...more, ...headers }, errorBody(error));
   }
 }
+
+const ignore = (): void => undefined;
 
 const overloaded = (): KvraftError =>
   new KvraftError('OVERLOADED', 'the server has reached its limit of client connections or buffered bytes');

@@ -1,4 +1,5 @@
 import { invalid, KvraftError } from '../../../common/errors.ts';
+import { copyOfValue } from '../../../common/long-work.ts';
 import { limits } from '../../../common/limits.ts';
 import type { When } from '../../../api/ops.ts';
 import { typeOfMarks } from '../../../api/type-marks.ts';
@@ -148,7 +149,7 @@ function answerRead(
   };
   if (conditions.isKnown(version)) return exchange.answer(304, headers, null);
   // Copy the value: the store's buffer is valid only during this event-loop iteration.
-  exchange.answer(200, { ...headers, ...valueHeaders }, Buffer.from(value));
+  exchange.answer(200, { ...headers, ...valueHeaders }, copyOfValue(value));
 }
 
 /** `isNew` is true if the write, when successful, created the key. */
@@ -162,7 +163,7 @@ function answerWrite(
   switch (status) {
     case 'ok':
       if (value === undefined) return exchange.answer(isNew ? 201 : 204, headers, null);
-      return exchange.answer(200, { ...headers, ...valueHeaders }, Buffer.from(value));
+      return exchange.answer(200, { ...headers, ...valueHeaders }, copyOfValue(value));
     case 'deleted':
       return exchange.answer(204, {}, null);
     case 'version-mismatch':

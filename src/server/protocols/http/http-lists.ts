@@ -54,6 +54,7 @@ export class HttpLists {
       const { limit, details: withFacts, values, at } = query;
       const page = { limit, bytesMax: pageBytesMax, keysOnly: values === undefined, withFacts };
       this.#inChunks(exchange, () => {
+        if (!canSendValues(query, exchange)) return false;
         const { entries, next } = scan.page(
           { ...boundsOf(query), ...page },
           at === undefined ? undefined : { at },
@@ -131,6 +132,7 @@ export class HttpLists {
       exchange,
       () => {
         if (folderScan.step()) return true;
+        if (!canSendValues(query, exchange)) return false;
         exchange.answerJson({
           keys: folderScan.entries.map((entry) => rowOf(entry, valueOf(entry.key), query, scan, stampMs)),
           folders: folderScan.folders.map(({ prefix, count }) => ({
@@ -168,6 +170,10 @@ export class HttpLists {
     });
   }
 }
+
+/** The lists that ran since this one was admitted can have taken the server's memory. Refuses the request in that case. */
+const canSendValues = ({ values }: ListQuery, exchange: HttpExchange): boolean =>
+  values === undefined || exchange.hasCapacity();
 
 function rowOf(
   { key, record, facts }: RangeEntry,

@@ -1,5 +1,6 @@
 import { FULL_BYTES, type Http1Request } from '../../listeners/http1/http1-request.ts';
 import type { HttpConnection } from './http-connection.ts';
+import { LargeString, type BodyPart } from './large-json.ts';
 
 export interface HttpStreamHost {
   /** Called when the client has read enough for writing to resume. */
@@ -17,6 +18,11 @@ export class HttpStream {
   readonly #host: HttpStreamHost;
   #isFull = false;
   #heldBytes = 0;
+  /** A large string that waits for the client to read, and everything that was written after it. */
+  readonly #waiting: BodyPart[] = [];
+  /** The rest of that string. */
+  #chunks: Iterator<string, undefined> | null = null;
+  #isEnding = false;
   /** The number of chunks flushed to the client. */
   taken = 0;
 
@@ -50,14 +56,16 @@ export class HttpStream {
     this.#count();
   }
 
-  write(bytes: Buffer): void {
-    this.#request.write(bytes);
+  write(...parts: readonly BodyPart[]): void {
+    this.#waiting.push(...parts);
+    this.#proceed();
     this.#count();
   }
 
   end(): void {
     this.#heldBytes = 0;
-    this.#request.end();
+    this.#isEnding = true;
+    this.#proceed();
   }
 
   /** Closes the connection without waiting for the client to read pending data. */
@@ -68,14 +76,36 @@ export class HttpStream {
   #sent(): void {
     const wasFull = this.#isFull;
     this.taken++;
+    this.#proceed();
     this.#count();
     if (wasFull && !this.#isFull) this.#host.onCapacity();
+  }
+
+  /** Leaves parts waiting only if the stream is full. */
+  #proceed(): void {
+    const request = this.#request;
+    if (request.isOver) this.#waiting.length = 0;
+    for (let [part] = this.#waiting; part !== undefined; [part] = this.#waiting) {
+      if (part instanceof LargeString) {
+        this.#chunks ??= part.chunks();
+        for (;;) {
+          if (request.unsentBytes >= FULL_BYTES) return;
+          const chunk = this.#chunks.next().value;
+          if (chunk === undefined) break;
+          request.write(Buffer.from(chunk));
+        }
+        this.#chunks = null;
+      } else request.write(part);
+      this.#waiting.shift();
+    }
+    if (this.#isEnding) request.end();
   }
 
   #count(): void {
     const { unsentBytes } = this.#request;
     this.#isFull = unsentBytes >= FULL_BYTES;
-    if (unsentBytes + this.#heldBytes === 0) this.#connection.received(0);
-    else this.#connection.sends(unsentBytes + this.#heldBytes);
+    const bytes = this.#waiting.reduce((sum, { length }) => sum + length, unsentBytes + this.#heldBytes);
+    if (bytes === 0) this.#connection.received(0);
+    else this.#connection.sends(bytes);
   }
 }

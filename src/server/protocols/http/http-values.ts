@@ -1,17 +1,27 @@
 /** The encoding of values in JSON. The field name (`value` or `base64`) identifies the encoding. */
 import { isUtf8 } from 'node:buffer';
 import { collectionTypes } from '../../../api/collections/commands.ts';
+import { bufferOf } from '../../../base/buffer-of.ts';
 import { invalid } from '../../../common/errors.ts';
+import { copyOfValue } from '../../../common/long-work.ts';
 import { made, oneOf, optional, text, type Schema, type Shape } from './http-shapes.ts';
+import { LargeString, type TextPart } from './large-json.ts';
 
 export type ValueStyle = 'text' | 'base64';
 
+/** A larger value is encoded while it is sent. */
+const WHOLE_BYTES_MAX = 256 * 1_024;
+
 /** Encodes a value as text or base64. A value that is not valid UTF-8 is always encoded as base64. */
-export function writtenValue(value: Uint8Array, style: ValueStyle): { value: string } | { base64: string } {
-  const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
-  return style === 'text' && isUtf8(bytes)
-    ? { value: bytes.toString('utf8') }
-    : { base64: bytes.toString('base64') };
+export function writtenValue(
+  value: Uint8Array,
+  style: ValueStyle,
+): { value: TextPart } | { base64: TextPart } {
+  const written = (encoding: 'utf8' | 'base64'): TextPart =>
+    value.length > WHOLE_BYTES_MAX
+      ? new LargeString(copyOfValue(value), encoding)
+      : bufferOf(value).toString(encoding);
+  return style === 'text' && isUtf8(value) ? { value: written('utf8') } : { base64: written('base64') };
 }
 
 /** Encodes a value truncated to `bytesMax`. If it was truncated, `bytes` gives its full length. */

@@ -1,9 +1,7 @@
 /** Converts a RESP2 reply to JSON in chunks. Its JSON can be six times as large, and a tree of its elements larger still. */
 import { isUtf8 } from 'node:buffer';
 import { answerJson, parseAnswer } from '../../../api/collections/commands.ts';
-
-/** A multiple of three, so that the Base64 of the parts of a string can be concatenated. */
-const CHUNK_BYTES = 48 * 1_024;
+import { CHUNK_BYTES, LargeString } from './large-json.ts';
 
 /** Yields the body of `POST /v1/redis` for the encoded replies of a block. */
 export function* repliesJson(encoded: string): Generator<string, undefined> {
@@ -41,14 +39,9 @@ export function* repliesJson(encoded: string): Generator<string, undefined> {
 }
 
 function* largeString(bytes: Buffer): Generator<string, undefined> {
-  const decoder = isUtf8(bytes) ? new TextDecoder('utf-8', { ignoreBOM: true }) : null;
-  yield decoder === null ? '{"base64":"' : '"';
-  for (let at = 0; at < bytes.length; at += CHUNK_BYTES) {
-    const part = bytes.subarray(at, at + CHUNK_BYTES);
-    yield decoder === null
-      ? part.toString('base64')
-      : JSON.stringify(decoder.decode(part, { stream: true })).slice(1, -1);
-  }
-  yield decoder === null ? '"}' : '"';
+  if (isUtf8(bytes)) return yield* new LargeString(bytes, 'utf8').chunks();
+  yield '{"base64":';
+  yield* new LargeString(bytes, 'base64').chunks();
+  yield '}';
   return undefined;
 }

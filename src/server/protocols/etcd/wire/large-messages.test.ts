@@ -19,8 +19,8 @@ test('a message that is encoded in steps has the same bytes', () => {
   for (const value of [large, { responses: [] }]) {
     assert.ok(atOnce(encodeInSteps(TxnResponse, value, 5)).equals(encodeMessage(TxnResponse, value, 5)));
     assert.equal(
-      atOnce(jsonInSteps(TxnResponse, value)).toString(),
-      JSON.stringify(toJson(TxnResponse, value)),
+      atOnce(jsonInSteps(TxnResponse, value, '[', ']')).toString(),
+      JSON.stringify([toJson(TxnResponse, value)]),
     );
   }
   for (const steps of [encodeInSteps(TxnResponse, large, 0), jsonInSteps(TxnResponse, large)])

@@ -62,7 +62,7 @@ function append(chunks: Uint8Array[], chunk: Uint8Array): void {
   chunks.push(chunk);
 }
 
-/** Empties the list, so that the chunks can be collected while the result fills. The message then never takes its size twice. */
+/** Empties the list, so that the chunks can be collected while the result fills. */
 function* concatInSteps(chunks: Uint8Array[]): Steps<Buffer> {
   const whole = Buffer.allocUnsafe(totalBytes(chunks));
   let at = 0;
