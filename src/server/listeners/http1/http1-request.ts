@@ -73,7 +73,7 @@ export abstract class Http1Request {
 
   /** Sends a complete response. The caller must not modify `body` afterwards. */
   abstract answer(status: number, fields: OutgoingHttpHeaders, body: Uint8Array): void;
-  /** Sends the head of a streaming response, which continues with `write` until `end`. Implies `takesLong`. */
+  /** Sends the head of a streaming response, which continues with `write` until `end`. */
   abstract begin(status: number, fields: OutgoingHttpHeaders): void;
   abstract write(bytes: Uint8Array): void;
   abstract end(): void;

@@ -82,7 +82,6 @@ export class SocketRequest extends Http1Request {
   begin(status: number, fields: OutgoingHttpHeaders): void {
     if (this.isOver) return;
     this.#response.writeHead(status, fields).flushHeaders();
-    this.takesLong();
   }
 
   write(bytes: Uint8Array): void {

@@ -6,9 +6,8 @@ import type { KvService } from '../../service/kv-service.ts';
 import type { Cursor, Page, NoPage } from '../../service/watch/pages.ts';
 import type { Watch, WatchRequest, WatchSink } from '../../service/watch/watch.ts';
 import { idLine } from './change-events.ts';
-import type { HttpStream, HttpStreamHost } from './http-stream.ts';
+import type { BodyPart, HttpStream, HttpStreamHost } from './http-stream.ts';
 import type { ValueStyle } from './http-values.ts';
-import type { BodyPart } from './large-json.ts';
 
 /** The delay before a stream reopens a watch that failed for a temporary reason. */
 const RETRY_MS = 1_000;

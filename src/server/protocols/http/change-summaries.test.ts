@@ -19,6 +19,7 @@ test('streams with the same query at about the same time share a summary', () =>
     assert(page !== 'compacted');
     return page;
   };
+  const textOf = ({ text }: ReturnType<typeof read>): string => Buffer.concat(text as Buffer[]).toString();
   assert(read().isEmpty);
   fill(service, ['secret', 'open']);
   assert.equal(read().next, 3, 'a page from before the first change is not reused');
@@ -27,9 +28,9 @@ test('streams with the same query at about the same time share a summary', () =>
   fill(service, ['later']);
   assert.equal(read(), first);
   assert.notEqual(read('o'), first);
-  const part = read('', some).text.toString();
+  const part = textOf(read('', some));
   assert(!part.includes('secret'));
   assert.match(part, /^id: 3-7\nevent: summary\ndata: \{"prefix":"","changes":2,/);
   clock.advance(50);
-  assert.match(read().text.toString(), /"changes":3,/);
+  assert.match(textOf(read()), /"changes":3,/);
 });

@@ -321,39 +321,45 @@ test('changes that accumulate during the pause are sent in one batch', async (t)
   assert.ok(chunks.length <= 4, `${chunks.length} chunks`);
 });
 
-test('a slow client that resumes reading before it is disconnected gets a slow event and misses no change', async (t) => {
-  const clock = new ManualClock();
-  const { listener, service, follow } = await open(t, { clock });
-  const client = new RawClient(listener.port);
-  client.send(head('GET', '/v1/changes?values=text'));
-  await client.expect(/id: 0\n\n/);
-  client.socket.pause();
-  const value = Buffer.alloc(200_000, 'v');
-  // Write more than the kernel buffers for a connection.
-  for (let i = 0; i < 100; i++) {
-    fill(service, ['k'], value);
-    clock.advance(100);
-    await new Promise(setImmediate);
-  }
-  for (let ms = 0; ms < 31_000; ms += 500) {
-    clock.advance(500);
-    await new Promise(setImmediate);
-  }
-  fill(service, ['later']);
-  client.socket.resume();
-  await client.expect(/event: slow\ndata: \{"code":"TIMEOUT",.*\n\n\r\n0\r\n\r\n$/);
-  const id = [...client.received.matchAll(/^id: (\d+)$/gm)].at(-1)?.[1] ?? '';
-  assert.ok(Number(id) < 100, `the last event id was ${id}`);
-  client.socket.destroy();
-  const again = (await follow('', { 'last-event-id': id })).next();
-  let isTold = false;
-  void again.then(() => (isTold = true));
-  while (!isTold) {
-    clock.advance(50);
-    await new Promise(setImmediate);
-  }
-  assert.equal((await again)?.data['version'], Number(id) + 1);
-});
+for (const valueBytes of [200_000, 1_000_000])
+  test(`a slow client that resumes reading before it is disconnected gets a slow event and misses no change of ${valueBytes} bytes`, async (t) => {
+    const clock = new ManualClock();
+    const { listener, service, follow } = await open(t, { clock });
+    const client = new RawClient(listener.port);
+    client.send(head('GET', '/v1/changes?values=text'));
+    await client.expect(/id: 0\n\n/);
+    client.socket.pause();
+    const value = Buffer.alloc(valueBytes, 'v');
+    // Write more than the kernel buffers for a connection.
+    const count = 20_000_000 / valueBytes;
+    for (let i = 0; i < 100; i++) {
+      if (i < count) fill(service, ['k'], value);
+      clock.advance(100);
+      await new Promise(setImmediate);
+    }
+    while (service.watch.count > 0) {
+      clock.advance(500);
+      await new Promise(setImmediate);
+    }
+    assert.ok(clock.monotonicMs() >= 30_000, 'the stream ends at the second heartbeat, or later');
+    fill(service, ['later']);
+    client.socket.resume();
+    // The rest of a large value is encoded in later turns of the clock.
+    const turns = setInterval(() => clock.advance(0), 1);
+    t.after(() => clearInterval(turns));
+    await client.expect(/\n\n(\r\n\w+\r\n)?event: slow\ndata: \{"code":"TIMEOUT",.*\n\n\r\n0\r\n\r\n$/);
+    const id = [...client.received.matchAll(/^id: (\d+)$/gm)].at(-1)?.[1] ?? '';
+    assert.ok(Number(id) < count, `the last event id was ${id}`);
+    client.socket.destroy();
+    const again = (await follow('', { 'last-event-id': id })).next();
+    let isTold = false;
+    void again.then(() => (isTold = true));
+    while (!isTold) {
+      clock.advance(50);
+      await new Promise(setImmediate);
+    }
+    assert.equal((await again)?.data['version'], Number(id) + 1);
+  });
 
 test('large values arrive whole and in order, in events, lists and the history', async (t) => {
   const { service, follow, ask } = await open(t);

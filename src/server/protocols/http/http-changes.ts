@@ -11,8 +11,9 @@ import { ChangeSummaries } from './change-summaries.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { isAsked, valuesField } from './http-fields.ts';
 import { route, type HttpRoute } from './http-route.ts';
+import type { BodyPart } from './http-stream.ts';
 import type { ValueStyle } from './http-values.ts';
-import { bodyOf, type BodyPart } from './large-json.ts';
+import { bodyOf } from './large-json.ts';
 
 /** The pause after each page, in which changes accumulate. */
 const EVERY_MS = { min: 50, max: 10_000 };

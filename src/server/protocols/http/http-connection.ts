@@ -107,6 +107,14 @@ export class HttpConnection implements AdmittedConnection {
     this.#holds(bytes, bytes, this.#clock.monotonicMs());
   }
 
+  /** Runs a chunk of a long response in turn with those of all other connections. It must not throw. */
+  pace(chunk: () => void): void {
+    this.#admission.longAnswers.add(() => {
+      chunk();
+      return false;
+    });
+  }
+
   /** Closes the connection after responding to the request in progress. */
   stop(): void {
     this.#isStopping = true;

@@ -19,7 +19,7 @@ import { etagOf } from './http-conditions.ts';
 import { challengesFor, type HttpSender } from './http-credentials.ts';
 import type { HttpConnection } from './http-connection.ts';
 import type { HttpHosts } from './http-hosts.ts';
-import { HttpStream, type HttpStreamHost } from './http-stream.ts';
+import { HttpStream, type BodyPart, type HttpStreamHost } from './http-stream.ts';
 import type { HttpNeed } from './http-principals.ts';
 import { bodyOf, jsonParts } from './large-json.ts';
 
@@ -241,8 +241,7 @@ export class HttpExchange implements HttpSender {
     if (this.isOver) return;
     const request = this.#request;
     const connection = this.#connection;
-    const headers: OutgoingHttpHeaders = { 'Cache-Control': 'no-store', ...moreHeaders };
-    if (connection.endsNow) headers['Connection'] = 'close';
+    const headers = this.#withUsualHeaders(moreHeaders);
     if (body !== null) {
       headers['Content-Length'] = body.length;
       connection.sends(body.length);
@@ -252,27 +251,39 @@ export class HttpExchange implements HttpSender {
     request.answer(status, headers, body ?? NO_BODY);
   }
 
-  /** Starts a streaming response. Returns null for a HEAD request or if the client has disconnected. */
-  stream(type: string, host: HttpStreamHost, headers: OutgoingHttpHeaders = {}): HttpStream | null {
-    const request = this.#request;
+  /** Starts an open-ended response. Returns null for a HEAD request or if the client has disconnected. */
+  stream(type: string, host: HttpStreamHost): HttpStream | null {
     // A proxy that buffers the whole response would wait forever.
-    request.begin(200, {
-      'Content-Type': type,
-      'Cache-Control': 'no-store',
-      'X-Accel-Buffering': 'no',
-      ...headers,
-    });
+    const stream = this.#begin({ 'Content-Type': type, 'X-Accel-Buffering': 'no' }, host);
+    if (stream !== null) this.takesLong();
+    return stream;
+  }
+
+  answerJson(value: object, headers: OutgoingHttpHeaders = {}): void {
+    this.answerJsonParts(bodyOf([...jsonParts(value), '\n']), headers);
+  }
+
+  /** Unless the body is one buffer, the response has no `Content-Length`. */
+  answerJsonParts(body: readonly BodyPart[], moreHeaders: OutgoingHttpHeaders = {}): void {
+    const headers = { 'Content-Type': 'application/json', ...moreHeaders };
+    if (body.length === 1 && body[0] instanceof Buffer) return this.answer(200, headers, body[0]);
+    const stream = this.#begin(headers, null);
+    stream?.write(...body);
+    stream?.end();
+  }
+
+  #begin(headers: OutgoingHttpHeaders, host: HttpStreamHost | null): HttpStream | null {
+    if (this.isOver) return null;
+    const request = this.#request;
+    request.begin(200, this.#withUsualHeaders(headers));
     if (this.method === 'HEAD') request.end();
     return request.isOver ? null : new HttpStream(request, this.#connection, host);
   }
 
-  answerJson(value: object, headers: OutgoingHttpHeaders = {}): void {
-    const type = 'application/json';
-    const body = bodyOf([...jsonParts(value), '\n']);
-    if (body.length === 1) return this.answer(200, { 'Content-Type': type, ...headers }, body[0] as Buffer);
-    const stream = this.stream(type, { onCapacity: ignore, stopping: ignore, ended: ignore }, headers);
-    stream?.write(...body);
-    stream?.end();
+  #withUsualHeaders(moreHeaders: OutgoingHttpHeaders): OutgoingHttpHeaders {
+    const headers: OutgoingHttpHeaders = { 'Cache-Control': 'no-store', ...moreHeaders };
+    if (this.#connection.endsNow) headers['Connection'] = 'close';
+    return headers;
   }
 
   /** Sends an error response. The status defaults to 504 if the outcome of the request is unknown. */
@@ -295,8 +306,6 @@ export class HttpExchange implements HttpSender {
     this.answer(known, { ...more, ...headers }, errorBody(error));
   }
 }
-
-const ignore = (): void => undefined;
 
 const overloaded = (): KvraftError =>
   new KvraftError('OVERLOADED', 'the server has reached its limit of client connections or buffered bytes');

@@ -315,6 +315,44 @@ test('a client that half-closes gets responses to all complete requests', async 
   assert.equal(await statuses(head('GET', '/v1/changes')), '200', 'a stream ends');
 });
 
+const LARGE_LIST = '/v1/keys?values=text';
+const largeValue = Buffer.alloc(MIB);
+
+test('a list with a large value arrives whole after a half-close, and so do the next responses', async (t) => {
+  const { listener, service } = await start(t);
+  fill(service, ['k'], largeValue);
+  const client = new RawClient(listener.port);
+  client.socket.end(head('GET', LARGE_LIST) + head('HEAD', LARGE_LIST) + head('GET', '/page'));
+  await client.closed;
+  const responses = client.received.split('HTTP/1.1 200').slice(1);
+  assert.equal(responses.length, 3);
+  const body = responses[0]!.replaceAll(/\r\n\w+\r\n/g, '');
+  assert.equal(body.split('\\u0000').length - 1, largeValue.length);
+  assert.ok(responses[0]!.endsWith('"next":null}\n\r\n0\r\n\r\n'));
+  assert.doesNotMatch(responses[1]!, /keys/);
+});
+
+test('unread lists with a large value count towards the memory, until their clients disconnect', async (t) => {
+  const { service, admission, ask } = await start(t, { inFlightBytesMax: MIB / 2 });
+  fill(service, ['k'], largeValue);
+  const responses = await Promise.all(Array.from({ length: 10 }, () => ask('GET', LARGE_LIST)));
+  assert.deepEqual(
+    responses.map(({ status }) => status).sort((a, b) => a - b),
+    [200, ...Array<number>(9).fill(503)],
+  );
+  await Promise.all(responses.map(async ({ body }) => body?.cancel()));
+  while (admission.inFlightBytes > 0) await new Promise(setImmediate);
+});
+
+test('a server that stops finishes a list with a large value', async (t) => {
+  const { listener, service, ask } = await start(t);
+  fill(service, ['k'], largeValue);
+  const response = await ask('GET', LARGE_LIST);
+  const stopped = new Promise<void>((resolve) => listener.stop(resolve));
+  assert.partialDeepStrictEqual(await response.json(), { keys: [{ value: largeValue.toString() }] });
+  await stopped;
+});
+
 test('a client that does not finish its request in time is disconnected', async (t) => {
   const { listener, admission } = await start(t, { receiveMsMax: 100 });
   const [silent, slow, slower] = ['', 'GET / HT', head('PUT', '/v1/keys/k', 'Content-Length: 9')].map(

@@ -93,7 +93,7 @@ export const redisRoute = (store: RedisStore): HttpRoute =>
         throw invalid('consistency=stale and at require read-only commands without ifVersion or fence');
       const op = { op: 'redis', request: guarded(store, request, ifVersion) } as const;
       const done = ([result]: readonly [WriteResult, ...WriteResult[]]): void => {
-        if (result.value !== undefined) answer(store, textOf(result.value), exchange);
+        if (result.value !== undefined) answer(textOf(result.value), exchange);
         else exchange.fail(failureOf(op, result) as KvraftError);
       };
       write(store, exchange, [op], done, fence && { fence });
@@ -119,9 +119,9 @@ function answerRead(
   const { longAnswers } = store.admission;
   const result = new RedisReads(longAnswers).run(view, request);
   if (result !== null) {
-    if (result.scripts === null || isStale) return answer(store, asText(result.encoded), exchange);
+    if (result.scripts === null || isStale) return answer(asText(result.encoded), exchange);
     return store.service.redis.scripts.keep(result.scripts, exchange.principal, () => {
-      if (!exchange.isOver) answer(store, asText(result.encoded), exchange);
+      if (!exchange.isOver) answer(asText(result.encoded), exchange);
     });
   }
   longAnswers.add(() => {
@@ -133,8 +133,9 @@ function answerRead(
   });
 }
 
-function answer(store: RedisStore, encoded: string, exchange: HttpExchange): void {
-  if (encoded.length > WHOLE_BYTES_MAX) return streamAnswer(store, encoded, exchange);
+function answer(encoded: string, exchange: HttpExchange): void {
+  if (encoded.length > WHOLE_BYTES_MAX)
+    return exchange.answerJsonParts([{ length: encoded.length, chunks: () => repliesJson(encoded) }]);
   const replies = parseAnswer(encoded);
   if (replies === null) exchange.fail(new KvraftError('VERSION_MISMATCH', 'the key has changed'));
   else if (replies instanceof ReplyError)
@@ -142,33 +143,4 @@ function answer(store: RedisStore, encoded: string, exchange: HttpExchange): voi
       replies.message.endsWith(NO_SUCH_DATABASE) ? replies : new KvraftError('TOO_LARGE', replies.message),
     );
   else exchange.answerJson({ replies: answerJson(replies) });
-}
-
-function streamAnswer({ admission }: RedisStore, encoded: string, exchange: HttpExchange): void {
-  const chunks = repliesJson(encoded);
-  let isQueued = false;
-  const send = (): void => {
-    isQueued = false;
-    if (stream === null || stream.isFull || exchange.isOver) return;
-    const chunk = chunks.next().value;
-    if (chunk === undefined) return stream.end();
-    stream.write(Buffer.from(chunk));
-    queue();
-  };
-  const queue = (): void => {
-    if (isQueued) return;
-    isQueued = true;
-    admission.longAnswers.add(() => {
-      exchange.principal.guard.run(send);
-      return false;
-    });
-  };
-  const stream = exchange.stream('application/json', {
-    onCapacity: queue,
-    stopping: () => undefined,
-    ended: () => undefined,
-  });
-  if (stream === null) return;
-  stream.hold(encoded.length);
-  queue();
 }

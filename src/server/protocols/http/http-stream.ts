@@ -1,6 +1,5 @@
 import { FULL_BYTES, type Http1Request } from '../../listeners/http1/http1-request.ts';
 import type { HttpConnection } from './http-connection.ts';
-import { LargeString, type BodyPart } from './large-json.ts';
 
 export interface HttpStreamHost {
   /** Called when the client has read enough for writing to resume. */
@@ -11,28 +10,41 @@ export interface HttpStreamHost {
   ended(): void;
 }
 
+/** Text that is created while it is sent. */
+export interface ChunkedText {
+  /** The number of bytes that it keeps in memory until then. */
+  readonly length: number;
+  chunks(): Iterator<string, undefined>;
+}
+
+export type BodyPart = Buffer | ChunkedText;
+
 /** A streaming response, which continues until either side ends it. */
 export class HttpStream {
   readonly #request: Http1Request;
   readonly #connection: HttpConnection;
-  readonly #host: HttpStreamHost;
+  readonly #host: HttpStreamHost | null;
   #isFull = false;
-  #heldBytes = 0;
-  /** A large string that waits for the client to read, and everything that was written after it. */
+  /** A chunked text that is being sent, and everything that was written after it. */
   readonly #waiting: BodyPart[] = [];
-  /** The rest of that string. */
+  /** The rest of that text. */
   #chunks: Iterator<string, undefined> | null = null;
+  #isScheduled = false;
   #isEnding = false;
   /** The number of chunks flushed to the client. */
   taken = 0;
 
-  constructor(request: Http1Request, connection: HttpConnection, host: HttpStreamHost) {
+  /** A response that is written at once needs no host. */
+  constructor(request: Http1Request, connection: HttpConnection, host: HttpStreamHost | null) {
     this.#request = request;
     this.#connection = connection;
     this.#host = host;
-    request.whenClosed(() => host.ended());
-    request.onSent = () => this.#sent();
-    connection.onStop = () => host.stopping();
+    request.whenClosed(() => host?.ended());
+    request.onSent = () => {
+      this.taken++;
+      this.#proceed();
+    };
+    connection.onStop = () => host?.stopping();
   }
 
   /** True if the client must read pending data before more is written. */
@@ -42,7 +54,7 @@ export class HttpStream {
 
   /** True if there is unsent data. */
   get isWaiting(): boolean {
-    return this.#request.unsentBytes > 0;
+    return this.#request.unsentBytes > 0 || this.#waiting.length > 0;
   }
 
   /** True if the server can produce more data for the client now. */
@@ -50,20 +62,13 @@ export class HttpStream {
     return !this.isFull && this.#connection.hasCapacityFor(0);
   }
 
-  /** Counts memory from which the response is created as unsent, until the response ends. */
-  hold(bytes: number): void {
-    this.#heldBytes = bytes;
-    this.#count();
-  }
-
   write(...parts: readonly BodyPart[]): void {
     this.#waiting.push(...parts);
     this.#proceed();
-    this.#count();
   }
 
+  /** Ends the response after everything that was written. */
   end(): void {
-    this.#heldBytes = 0;
     this.#isEnding = true;
     this.#proceed();
   }
@@ -73,39 +78,42 @@ export class HttpStream {
     this.#connection.cut();
   }
 
-  #sent(): void {
-    const wasFull = this.#isFull;
-    this.taken++;
-    this.#proceed();
+  #proceed(): void {
+    const [request, waiting] = [this.#request, this.#waiting];
+    if (request.isOver) waiting.length = 0;
+    while (waiting[0] instanceof Buffer) request.write(waiting.shift() as Buffer);
     this.#count();
-    if (wasFull && !this.#isFull) this.#host.onCapacity();
+    if (waiting.length > 0) this.#schedule();
+    else if (this.#isEnding && !request.isOver) request.end();
   }
 
-  /** Leaves parts waiting only if the stream is full. */
-  #proceed(): void {
-    const request = this.#request;
-    if (request.isOver) this.#waiting.length = 0;
-    for (let [part] = this.#waiting; part !== undefined; [part] = this.#waiting) {
-      if (part instanceof LargeString) {
-        this.#chunks ??= part.chunks();
-        for (;;) {
-          if (request.unsentBytes >= FULL_BYTES) return;
-          const chunk = this.#chunks.next().value;
-          if (chunk === undefined) break;
-          request.write(Buffer.from(chunk));
-        }
-        this.#chunks = null;
-      } else request.write(part);
+  /** Chunks take turns with other work, because a fast client would otherwise keep the event loop. */
+  #schedule(): void {
+    if (this.#isScheduled || this.#request.unsentBytes >= FULL_BYTES) return;
+    this.#isScheduled = true;
+    this.#connection.pace(() => this.#request.guard.run(() => this.#sendChunk()));
+  }
+
+  #sendChunk(): void {
+    this.#isScheduled = false;
+    if (this.#request.isOver) return;
+    this.#chunks ??= (this.#waiting[0] as ChunkedText).chunks();
+    const chunk = this.#chunks.next().value;
+    if (chunk !== undefined) this.#request.write(Buffer.from(chunk));
+    else {
+      this.#chunks = null;
       this.#waiting.shift();
     }
-    if (this.#isEnding) request.end();
+    this.#proceed();
   }
 
   #count(): void {
     const { unsentBytes } = this.#request;
-    this.#isFull = unsentBytes >= FULL_BYTES;
-    const bytes = this.#waiting.reduce((sum, { length }) => sum + length, unsentBytes + this.#heldBytes);
+    const bytes = this.#waiting.reduce((sum, { length }) => sum + length, unsentBytes);
     if (bytes === 0) this.#connection.received(0);
     else this.#connection.sends(bytes);
+    const wasFull = this.#isFull;
+    this.#isFull = unsentBytes >= FULL_BYTES || this.#waiting.length > 0;
+    if (wasFull && !this.#isFull) this.#host?.onCapacity();
   }
 }

@@ -12,7 +12,7 @@ test('the parts of a value are its JSON, with the large strings in small chunks'
   });
   const value = valueWith(new LargeString(bytes, 'utf8'), new LargeString(bytes, 'base64'));
   const chunks = bodyOf(jsonParts(value)).flatMap((part) =>
-    part instanceof LargeString ? [...part.chunks()] : [part.toString()],
+    part instanceof Buffer ? [part.toString()] : [...(part as LargeString).chunks()],
   );
   assert.equal(chunks.join(''), JSON.stringify(valueWith(bytes.toString(), bytes.toString('base64'))));
   assert.ok(chunks.every(({ length }) => length < 100_000));

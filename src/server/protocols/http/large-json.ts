@@ -1,10 +1,11 @@
 /** JSON whose large strings are encoded while they are sent. Such a string can be six times as large as its bytes. */
+import type { BodyPart, ChunkedText } from './http-stream.ts';
 
 /** A multiple of three, so that the Base64 of the parts of a string can be concatenated. */
 export const CHUNK_BYTES = 48 * 1_024;
 
 /** Stands for a string in a JSON value. Only `jsonParts` can encode that value. */
-export class LargeString {
+export class LargeString implements ChunkedText {
   readonly #bytes: Buffer;
   readonly #encoding: 'utf8' | 'base64';
 
@@ -14,9 +15,12 @@ export class LargeString {
     this.#encoding = encoding;
   }
 
-  /** The number of bytes that it keeps in memory. */
   get length(): number {
     return this.#bytes.length;
+  }
+
+  toJSON(): never {
+    throw new TypeError('a large string must be encoded with jsonParts');
   }
 
   /** Yields its JSON, including the quotes. */
@@ -35,11 +39,13 @@ export class LargeString {
 }
 
 export type TextPart = string | LargeString;
-export type BodyPart = Buffer | LargeString;
 
-const hasLargeString = (value: unknown): value is object =>
-  value instanceof LargeString ||
-  (typeof value === 'object' && value !== null && Object.values(value).some(hasLargeString));
+function hasLargeString(value: unknown): value is object {
+  if (typeof value !== 'object' || value === null) return false;
+  return (
+    value instanceof LargeString || (Array.isArray(value) ? value : Object.values(value)).some(hasLargeString)
+  );
+}
 
 /** Like `JSON.stringify`, but leaves the large strings unencoded. */
 export function jsonParts(value: unknown): TextPart[] {

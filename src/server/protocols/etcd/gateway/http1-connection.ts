@@ -241,7 +241,9 @@ class Http1Exchange implements HttpReply, CallHost {
   }
 
   #begin(): void {
-    if (!this.hasBegun) this.#request.begin(200, JSON_FIELDS);
+    if (this.hasBegun) return;
     this.hasBegun = true;
+    this.#request.begin(200, JSON_FIELDS);
+    this.#request.takesLong();
   }
 }
