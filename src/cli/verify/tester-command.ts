@@ -9,7 +9,7 @@ import { readConfig } from '../../server/config/config.ts';
 import { ProcessControl } from '../../verification/tester/process-control.ts';
 import { formatJunit, formatResult, formatSummary, summarize } from '../../verification/tester/report.ts';
 import { allChecks, chooseChecks, runChecks, type CheckResult } from '../../verification/tester/run.ts';
-import { System, type Server } from '../../verification/tester/system.ts';
+import { System, type Server, type SystemOptions } from '../../verification/tester/system.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
 import {
   textDialectNames,
@@ -107,10 +107,11 @@ async function test(options: TesterOptions): Promise<number> {
     throw invalid('--start must contain {id}, which is replaced by the ID of each server');
   }
   const seed = options.seed ?? randomInt(SEEDS);
-  const servers = await serversOf(options);
+  const { servers, monitors } = await addressesOf(options);
   const control = options.start === undefined ? null : new ProcessControl(options.start);
   const system = new System({
     servers,
+    monitors,
     dialect: textDialects[options.dialect],
     control,
     clock: nodeClock,
@@ -122,7 +123,10 @@ async function test(options: TesterOptions): Promise<number> {
   });
   const print = (line: string): void => void (options.json || console.log(line));
   print(`${counted(servers.length, 'server')}, dialect ${options.dialect}, seed ${seed}`);
-  if (control !== null) await refuseRunning(system);
+  if (control !== null) {
+    await refuseRunning(system);
+    await requireMonitors(system);
+  }
   const results = await withSignals(control, () =>
     runChecks(system, checks, (result) => print(formatResult(result))),
   );
@@ -137,6 +141,15 @@ async function refuseRunning(system: System): Promise<void> {
     const where = `${server.host}:${server.port}`;
     const message = `${where} is already in use: stop server ${server.id}, or omit --start`;
     throw invalid(message);
+  }
+}
+
+async function requireMonitors(system: System): Promise<void> {
+  for (const monitor of system.options.monitors) {
+    if (await system.listens(monitor)) continue;
+    throw invalid(
+      `monitor ${monitor.id} is not running, and --start starts only the servers: first start each monitor with kvraft monitor <id>`,
+    );
   }
 }
 
@@ -184,16 +197,25 @@ function report(
 }
 
 /**
- * Returns each server's address for the dialect: a dedicated listener if one is configured, otherwise the ClientPort.
+ * A server's address is that of a dedicated listener for the dialect if one is configured, and otherwise its ClientPort.
  */
-async function serversOf({ config: file, dialect, host, ports }: TesterOptions): Promise<Server[]> {
-  if (ports !== undefined) return ports.map((port, id) => ({ id, host, port }));
+async function addressesOf({
+  config: file,
+  dialect,
+  host,
+  ports,
+}: TesterOptions): Promise<Pick<SystemOptions, 'servers' | 'monitors'>> {
+  if (ports !== undefined) return { servers: ports.map((port, id) => ({ id, host, port })), monitors: [] };
   const config = readConfig(file, { dialect });
   const tls = await openTls(config.tls && clientFiles(config.tls));
-  return config.servers.map(({ id, hostname, clientPort, listeners }) => {
+  const servers = config.servers.map(({ id, hostname, clientPort, listeners }) => {
     const same = listeners.find((listener) => listener.protocol === 'text' && listener.dialect === dialect);
     return { id, host: hostname, port: same?.port ?? clientPort, tls };
   });
+  return {
+    servers,
+    monitors: config.monitors.map(({ id, hostname, port }) => ({ id, host: hostname, port })),
+  };
 }
 
 function parsePorts(text: string): number[] {

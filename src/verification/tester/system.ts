@@ -28,6 +28,8 @@ export interface Control {
 
 export interface SystemOptions {
   readonly servers: readonly Server[];
+  /** The monitors of the primary/backup engine, which the tester never starts or stops. Empty for any other system. */
+  readonly monitors: readonly Server[];
   readonly dialect: TextDialect;
   /** Null if the servers are already running and the tester must not start or stop them. */
   readonly control: Control | null;
@@ -231,8 +233,6 @@ export class System {
     const request = getRequest(`${this.options.keyPrefix}-nothing`);
     const servers = this.upServers;
     let answers: (ReplyOrLoss | null)[] = [];
-    const serves = (answer: ReplyOrLoss | null): boolean =>
-      answer?.kind === 'error' && answer.error === 'not-found';
     const whatIsMissing = (): string => {
       const states = servers.map(({ id }, at) => `server ${id}: ${showState(answers[at] ?? null)}`);
       return `every server replies or redirects to one that does (${states.join(', ')})`;
@@ -246,9 +246,13 @@ export class System {
   }
 }
 
+const serves = (answer: ReplyOrLoss | null): boolean =>
+  answer?.kind === 'error' && answer.error === 'not-found';
+
 /** Describes how a server responded to a get of a missing key. */
 function showState(answer: ReplyOrLoss | null): string {
   if (answer === null) return 'does not accept connections';
+  if (serves(answer)) return 'is ready';
   if (answer.kind === 'silence') return 'does not reply';
   if (answer.kind === 'closed') return 'closes the connection';
   return `replies with ${showReply(answer)}`;

@@ -15,6 +15,7 @@ const seed = 1;
 const systemOf = (cluster: ModelCluster, options: Partial<SystemOptions> = {}): System =>
   new System({
     servers: cluster.servers,
+    monitors: [],
     dialect: cluster.dialect,
     control: cluster,
     clock: nodeClock,

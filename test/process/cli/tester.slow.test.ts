@@ -5,7 +5,7 @@ import { describe, test } from 'node:test';
 import { Command, kvraft, type CommandResult } from '../../support/command.ts';
 import { full, soak } from '../../support/full.ts';
 import { freePorts } from '../../support/ports.ts';
-import { ProcessCluster, useProductionTimeouts } from '../../support/processes.ts';
+import { ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
 import { root } from '../../support/root.ts';
 
 useProductionTimeouts();
@@ -67,6 +67,21 @@ for (const size of sizes) {
     });
   }
 }
+
+test('the tester asks for the monitors of the primary/backup engine, and then passes it', async () => {
+  await using cluster = await ProcessCluster.create({ size: 3, monitors: 3 });
+  const refused = await testStarting(cluster, KVRAFT);
+  assert.match(refused.stderr, /monitor 0 is not running.* kvraft monitor <id>/);
+  cluster.monitors.startAll();
+  for (const id of cluster.monitors.ids) await until('the monitor runs', () => cluster.monitors.status(id));
+  const checks = 'basic/cas,failure/leader-election,majority-down,start-one-by-one';
+  const { results } = reportOf(await testStarting(cluster, KVRAFT, '--only', checks));
+  const namesOf = (wanted: string): string[] =>
+    results.flatMap(({ name, verdict }) => (verdict === wanted ? name : []));
+  assert.deepEqual(namesOf('failed'), []);
+  assert.deepEqual(namesOf('left out'), ['failure/majority-down', 'failure/start-one-by-one']);
+  assert.ok(namesOf('passed').includes('failure/leader-election'));
+});
 
 const allFaults: [fault: string, check: string][] = [
   ['mangles-values', 'values/binary'],

@@ -146,6 +146,7 @@ export const failureChecks: readonly Check[] = [
     name: 'failure/majority-down',
     about: 'no request succeeds while a majority is down, and service resumes when it is back',
     ...killing,
+    needsMajorityRule: true,
     async run(system) {
       const key = system.key();
       await system.client().set(key, 'before');
@@ -233,6 +234,7 @@ export const failureChecks: readonly Check[] = [
     name: 'failure/start-one-by-one',
     about: 'servers started without a majority wait for one, then serve requests',
     ...killing,
+    needsMajorityRule: true,
     async run(system) {
       const key = system.key();
       await system.client().set(key, 'before');
