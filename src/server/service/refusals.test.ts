@@ -42,7 +42,8 @@ test('a limit is reported until ten minutes after its last refusal', () => {
     {
       limit: 'redisWorkMsMax',
       ageMs: 599_000,
-      remedy: 'raise it with kvraft settings set redisWorkMsMax <value>',
+      remedy:
+        'shorten the script or split the command, because all other requests wait for it, or raise it with kvraft settings set redisWorkMsMax <value>',
     },
   ]);
 });

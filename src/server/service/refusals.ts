@@ -12,6 +12,8 @@ import { describeOp, describeRedis } from '../../state/machine/describe.ts';
 import { endpoint, type Caller } from './activity/executed.ts';
 import { RefusedClients } from './activity/refused-clients.ts';
 
+const SHORTEN = 'shorten the script or split the command, because all other requests wait for it';
+
 /** What an operator can do about a limit, unless that is to raise a replicated setting. */
 const REMEDIES = {
   redisRequestMemoryBytesMax:
@@ -21,6 +23,8 @@ const REMEDIES = {
     'let the subscriber read faster, or raise the hard limit of client-output-buffer-limit pubsub, with CONFIG SET or in redis.conf',
   redisSubscriberSoftBytesMax:
     'let the subscriber read faster, or raise the soft limit of client-output-buffer-limit pubsub, with CONFIG SET or in redis.conf',
+  redisWorkMsBase: `${SHORTEN}, or raise it with kvraft settings set redisWorkMsBase <value>`,
+  redisWorkMsMax: `${SHORTEN}, or raise it with kvraft settings set redisWorkMsMax <value>`,
   valueBytesMax: 'raise it with kvraft settings set valueBytesMax <value>, up to 16 MiB',
   keyBytesMax:
     'use shorter keys; unless the client uses Redis or etcd, you can raise it with kvraft settings set keyBytesMax <value>',

@@ -6,7 +6,7 @@ export const PROGRESS_FAULTS: readonly Fault[] = [
   {
     name: 'a follower is throttled',
     code: 'server-throttled',
-    summary: /is paused \d+% of the time/,
+    summary: /paused most of the time/,
     advice: /^raise its CPU limit/,
     async plant(cluster) {
       const [leader, follower] = await cluster.start();

@@ -102,11 +102,11 @@ export const problems = {
     severity: 'warning',
     rank: 240,
     meaning: 'The syncs of a disk repeatedly exceed an eighth of `diskStallMsMax`.',
-    find: perServer(({ health }) =>
+    find: perServer(({ health }, facts) =>
       health.slowdown === 'disk-slow'
         ? {
             summary: `has a disk that repeatedly syncs slowly; the last sync took ${health.syncMs} ms`,
-            nextStep: `${FIX_DISK}; the next write measures it again`,
+            nextStep: `${FIX_DISK}; the next write measures it again; a long command also delays the end of a sync, so first check ${facts.command('slow-requests')}`,
           }
         : null,
     ),
@@ -117,7 +117,7 @@ export const problems = {
     meaning: 'The process of a server is paused most of the time, as by a CPU limit.',
     find: perServer(({ health }) =>
       health.slowdown === 'throttled'
-        ? { summary: `is paused ${health.pausedPercent}% of the time`, nextStep: FIX_CPU }
+        ? { summary: 'has recently been paused most of the time', nextStep: FIX_CPU }
         : null,
     ),
   },
