@@ -224,7 +224,7 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [cluster(seesFollower('lagging'), { ...hung, lastApplied: 49_999 }, {}), /^warning .* 1 has a hung disk/],
   ],
   'disk-slow': [[cluster(health({ slowdown: 'disk-slow' })), /^warning .* 3000 ms/]],
-  'server-throttled': [[cluster(health({ slowdown: 'throttled' })), /paused 80% .* CPU limit/]],
+  'server-throttled': [[cluster(health({ slowdown: 'throttled' })), /paused most of the time .* CPU limit/]],
   'commit-stalled': [[cluster(health({ isCommitStalled: true })), /^critical .* 7.0 s => .*MTU/]],
   'recent-handover': [
     [cluster({}, health({ handover: { reason: 'entries-lost', ageMs: MINUTE } })), /^warning .*MTU/],

@@ -106,7 +106,7 @@ export const problems = {
       health.slowdown === 'disk-slow'
         ? {
             summary: `has a disk that repeatedly syncs slowly; the last sync took ${health.syncMs} ms`,
-            nextStep: `${FIX_DISK}; the next write measures it again; a long command also delays the end of a sync, so first check ${facts.command('slow-requests')}`,
+            nextStep: `${FIX_DISK}; the next write measures it again; if the disk is healthy, look for long commands in ${facts.command('slow-requests')}, because they delay the end of a sync`,
           }
         : null,
     ),
