@@ -47,6 +47,8 @@ export class Contacts {
   #expected: readonly ServerAt[] = [];
   #troubledMs: number;
   #isClaiming = false;
+  /** The address of a primary that is reported as unreachable. */
+  #absent: string | null = null;
 
   constructor(member: LocalMember, joiner: Joiner) {
     this.#member = member;
@@ -63,6 +65,11 @@ export class Contacts {
   tick(own: Local): boolean {
     const nowMs = this.#nowMs;
     const targets = this.#targets(own);
+    // No attempt ends that report if the peer connection returns first, or if REPLICAOF names another primary.
+    if (this.#absent !== null && !targets.map(addressText).includes(this.#absent)) {
+      this.#member.parts.logger.succeeded('replicaof', { step: this.#absent });
+      this.#absent = null;
+    }
     if (own.hasLeader !== true) this.#troubledMs = nowMs;
     if (nowMs - this.#troubledMs > SUGGESTED_MS) this.learned = [];
     // The peer protocol needs no login, so this works even if the contact does not. It ends with the first handshake, which has the
@@ -163,6 +170,7 @@ export class Contacts {
         this.onDenied(error.message);
       // The status reports a member that is down.
       const isAbsent = error instanceof KvraftError && error.retryable;
+      if (target.isPrimary) this.#absent = isAbsent ? instance.step : null;
       const { stage, hasLeader } = member.local;
       if (!target.isPrimary || stage === 'waiting' || (isAbsent && hasLeader))
         logger.succeeded('replicaof', instance);

@@ -71,3 +71,19 @@ test('an invited primary keeps its own address when it restarts to join', async 
   assert.ok(await world.until(() => primary.volume.member.stage === 'waiting', 10_000, 1));
   assert.equal(primary.volume.member.host, primary.ip);
 });
+
+test('no replica reports its primary as unreachable once that has returned', async () => {
+  for (const seed of seedsFrom(1, 6)) {
+    const world = new World(seed);
+    const operator = new Operator(world, world.deploy('a', SETTINGS, 2));
+    const [primary, replica] = [operator.containers[0]!, operator.containers[1]!];
+    await FIRST_START.run(operator);
+    await world.pass(10_000);
+    await operator.halt(primary);
+    assert.ok(await world.until(() => replica.host!.logger.current.length > 0, 20_000));
+    await world.pass(300 * seed);
+    world.start(primary);
+    await world.pass(10_000);
+    assert.deepEqual(replica.host!.logger.current, [], `seed ${seed}`);
+  }
+});
