@@ -39,6 +39,10 @@ test('the wait lasts until a server has moved or votes, unless it is a read repl
   assert.equal(await isOver({ id: 1, at, to: { host: 'kv-9' } }), false);
   assert.equal(await isOver({ id: 1, at }, learner), false);
   assert.equal(await isOver({ id: 1, at, copy: true }, learner), true);
+  // A redis-server is a read replica while it joins.
+  const joining = { id: 1, at, copy: true, voting: { replicasMin: 1 } };
+  assert.equal(await isOver(joining, { ...learner, replicaPriority: 100 }), false);
+  assert.equal(await isOver(joining, { ...learner, replicaPriority: 0 }), true);
   assert.equal(await isOver({ id: 2, at: null, to: at }), false);
 });
 

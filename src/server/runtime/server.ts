@@ -460,6 +460,10 @@ export class Server implements OpenServer {
     return this.#replication?.awaitedPrimary != null;
   }
 
+  get replicaPriority(): number | undefined {
+    return this.#replication?.priority;
+  }
+
   get replicasExpected(): number | undefined {
     return this.#replication?.replicasExpected;
   }

@@ -13,6 +13,8 @@ import type { ConnectionUsage } from '../listeners/tls-usage.ts';
 export interface ReplicationFields {
   /** KVRAFT_REPLICAS, if a `redis-server` has it. */
   readonly replicasExpected?: number;
+  /** The `replica-priority` of a `redis-server`. With 0, it never votes. */
+  readonly replicaPriority?: number;
   readonly id: number;
   readonly role: string;
   readonly term: number;

@@ -57,6 +57,7 @@ export interface ServerParts {
     readonly waiting: string;
     readonly isSeekingPrimary: boolean;
     readonly replicasExpected?: number | undefined;
+    readonly replicaPriority?: number | undefined;
     readonly openPorts: readonly OpenPort[];
   };
   readonly opening: {

@@ -73,6 +73,7 @@ export const fields: Fields<ReplicationFields> = {
   },
   refusal: { read: (_, current) => current.refusal, othersSee: all },
   replicasExpected: { read: ({ server }) => server.replicasExpected, othersSee: all },
+  replicaPriority: { read: ({ server }) => server.replicaPriority, othersSee: all },
   waiting: {
     read: ({ server, machine }, current) =>
       server.waiting ||
