@@ -47,8 +47,8 @@ export class Contacts {
   #expected: readonly ServerAt[] = [];
   #troubledMs: number;
   #isClaiming = false;
-  /** The address of a primary that is reported as unreachable. */
-  #absent: string | null = null;
+  /** The addresses of primaries at which an attempt has failed, and whether that was because nothing responded. */
+  readonly #failed = new Map<string, boolean>();
 
   constructor(member: LocalMember, joiner: Joiner) {
     this.#member = member;
@@ -65,11 +65,7 @@ export class Contacts {
   tick(own: Local): boolean {
     const nowMs = this.#nowMs;
     const targets = this.#targets(own);
-    // No attempt ends that report if the peer connection returns first, or if REPLICAOF names another primary.
-    if (this.#absent !== null && !targets.map(addressText).includes(this.#absent)) {
-      this.#member.parts.logger.succeeded('replicaof', { step: this.#absent });
-      this.#absent = null;
-    }
+    this.#endStaleReports(targets);
     if (own.hasLeader !== true) this.#troubledMs = nowMs;
     if (nowMs - this.#troubledMs > SUGGESTED_MS) this.learned = [];
     // The peer protocol needs no login, so this works even if the contact does not. It ends with the first handshake, which has the
@@ -114,6 +110,17 @@ export class Contacts {
     );
     if (stage === 'member' && !own.connected.includes(id) && this.#isFellow(standing, own))
       this.#learn([{ id, ...at }]);
+  }
+
+  /** No attempt ends the report of a failure if the peer connection returns first, or if REPLICAOF names another primary. */
+  #endStaleReports(targets: readonly Target[]): void {
+    const { primary, parts } = this.#member;
+    for (const [step, isAbsent] of this.#failed) {
+      const isPrimary = primary !== null && addressText(primary) === step;
+      if (targets.some((target) => addressText(target) === step) || (isPrimary && !isAbsent)) continue;
+      this.#failed.delete(step);
+      parts.logger.succeeded('replicaof', { step });
+    }
   }
 
   #isFellow(other: Standing, { clusterId }: Local): boolean {
@@ -170,7 +177,7 @@ export class Contacts {
         this.onDenied(error.message);
       // The status reports a member that is down.
       const isAbsent = error instanceof KvraftError && error.retryable;
-      if (target.isPrimary) this.#absent = isAbsent ? instance.step : null;
+      if (target.isPrimary) this.#failed.set(instance.step, isAbsent);
       const { stage, hasLeader } = member.local;
       if (!target.isPrimary || stage === 'waiting' || (isAbsent && hasLeader))
         logger.succeeded('replicaof', instance);
