@@ -43,6 +43,11 @@ test('the wait lasts until a server has moved or votes, unless it is a read repl
   const joining = { id: 1, at, copy: true, voting: { replicasMin: 1 } };
   assert.equal(await isOver(joining, { ...learner, replicaPriority: 100 }), false);
   assert.equal(await isOver(joining, { ...learner, replicaPriority: 0 }), true);
+  assert.equal(await isOver(joining, learner), true);
+  // The second of two servers votes only with min-replicas-to-write or Sentinels.
+  const second = { ...joining, voting: { replicasMin: 0 } };
+  assert.equal(await isOver(second, { ...learner, replicaPriority: 100 }), true);
+  assert.equal(await isOver(second, { ...learner, replicaPriority: 100, hasSentinels: true }), false);
   assert.equal(await isOver({ id: 2, at: null, to: at }), false);
 });
 

@@ -32,16 +32,20 @@ const UNSETTLED: ReadonlySet<string> = new Set<ProblemCode>([
 
 /** Whether a server has yet to become a voter. */
 function hasLearner(observation: Observation): boolean {
-  const { engine, running, newest: { places = [], learners = [], voters = [] } = {} } = factsOf(observation);
+  const { engine, running, newest } = factsOf(observation);
+  const { places = [], learners = [], voters = [], hasSentinels = false } = newest ?? {};
   // A `redis-server` enlists as a read replica until it has finished joining, so only its priority shows whether it will vote.
   const willVote = (server: number): boolean =>
     running.some(({ id, replicaPriority = 0 }) => id === server && replicaPriority > 0);
-  const eligible = places.filter(({ id, copy }) => learners.includes(id) && (copy !== true || willVote(id)));
+  const eligible = places.filter(
+    ({ id, copy, voting }) =>
+      learners.includes(id) && (copy !== true || (voting !== undefined && willVote(id))),
+  );
   if (engine !== 'raft' || eligible.length === 0) return false;
   const replicasMin = Math.max(...places.map(({ voting }) => voting?.replicasMin ?? 0));
   return (
     eligible.some(({ voting }) => voting === undefined) ||
-    voterCount(voters.length + eligible.length, replicasMin) > voters.length
+    voterCount(voters.length + eligible.length, replicasMin, hasSentinels) > voters.length
   );
 }
 

@@ -33,6 +33,8 @@ export interface ReplicationFields {
   readonly members: readonly number[];
   /** Present if this is one of two voters, which can continue alone with a grant of `needed` Sentinels. */
   readonly sentinels?: WitnessCount;
+  /** Set on a leader whose cluster has recorded Sentinels, so that two servers both vote. */
+  readonly hasSentinels?: true;
   /** The other servers to which this one has a connection. */
   readonly connectedServers: readonly number[];
   /**

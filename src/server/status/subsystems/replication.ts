@@ -67,6 +67,10 @@ export const fields: Fields<ReplicationFields> = {
     read: ({ replica }) => (isRaft(replica) ? (replica.engine.takeover.count ?? undefined) : undefined),
     othersSee: all,
   },
+  hasSentinels: {
+    read: ({ replica }) => (isRaft(replica) && replica.engine.takeover.witnessing === 'present') || undefined,
+    othersSee: all,
+  },
   connectedServers: {
     read: ({ directory, transport }) => idsOf(directory.servers).filter((id) => transport.connected(id)),
     othersSee: all,
