@@ -47,6 +47,14 @@ async function areAccepted(redis: RawRedis, commands: readonly string[][]): Prom
   return isAll;
 }
 
+/** A refusal can be temporary while changes wait for a checkpoint. Only that wait has a deadline, because the writes take long on a busy machine. */
+async function fillDisk(add: () => Promise<boolean>, isCheckpointed: () => Promise<boolean>): Promise<void> {
+  do {
+    while (await add());
+    await until('a checkpoint follows the refusal', isCheckpointed);
+  } while (await add());
+}
+
 const times = <T>(length: number, each: (at: number) => T): T[] =>
   Array.from({ length }, (_, at) => each(at));
 
@@ -100,13 +108,10 @@ test('data that has filled the disk can be removed, and its space is used again'
     // Earlier data may still be being freed.
     for (let stored = 0; stored < DATA_MIB_MIN; stored++)
       await until(`there is space for ${name}, after ${stored} MiB`, () => kind.add(steps++));
-    // A refusal can be temporary while changes wait for a checkpoint.
-    await until(`${name} has filled the disk`, async () => {
-      const { unflushedBytes = Infinity } = (await cluster.status(0)) ?? {};
-      const before = steps;
-      while (await kind.add(steps++));
-      return steps === before + 1 && unflushedBytes < MIB;
-    });
+    await fillDisk(
+      () => kind.add(steps++),
+      async () => ((await cluster.status(0))?.unflushedBytes ?? Infinity) < MIB,
+    );
     await kind.remove(steps);
     const [rejection] = /rejecting writes.*/.exec(cluster.logs.get(0) ?? '') ?? [];
     assert.equal(rejection, undefined, `the disk became full during ${name}: ${rejection}`);
@@ -129,12 +134,7 @@ for (const replies of ['acknowledged', 'unacknowledged'])
     // A refusal outlasts the checkpoint that ends it, until the server has measured its disk again.
     for (let stored = 0; stored <= DATA_MIB_MIN; stored++)
       await until(`there is space after ${stored} MiB`, push);
-    await until('the queue has filled the disk', async () => {
-      if (!(await isCheckpointed())) return false;
-      if (!(await push())) return true;
-      while (await push());
-      return false;
-    });
+    await fillDisk(push, isCheckpointed);
     await using client = await clientOf(cluster, 0);
     const pop = async (count: number) => {
       if (replies === 'acknowledged')
