@@ -103,8 +103,8 @@ export class HttpConnection implements AdmittedConnection {
   }
 
   /** Records the unsent bytes of a response, and releases the request's memory. */
-  sends(bytes: number): void {
-    this.#holds(bytes, bytes, this.#clock.monotonicMs());
+  sends(bytes: number, waitsForClient = true): void {
+    this.#holds(bytes, bytes, waitsForClient ? this.#clock.monotonicMs() : null);
   }
 
   /** Runs a chunk of a long response in turn with those of all other connections. It must not throw. */

@@ -110,8 +110,8 @@ export class HttpStream {
   #count(): void {
     const { unsentBytes } = this.#request;
     const bytes = this.#waiting.reduce((sum, { length }) => sum + length, unsentBytes);
-    if (bytes === 0) this.#connection.received(0);
-    else this.#connection.sends(bytes);
+    // Once the client has read all that was written, the rest waits only for its turn in this server.
+    this.#connection.sends(bytes, unsentBytes > 0);
     const wasFull = this.#isFull;
     this.#isFull = unsentBytes >= FULL_BYTES || this.#waiting.length > 0;
     if (wasFull && !this.#isFull) this.#host?.onCapacity();
