@@ -144,6 +144,15 @@ export class HttpExchange implements HttpSender {
     return false;
   }
 
+  /** Calls `answer` in turn with the long responses of other connections, unless the client has disconnected by then. */
+  pace(answer: () => void): void {
+    this.#connection.pace(() =>
+      this.#principal.guard.run(() => {
+        if (!this.isOver) this.orFail(answer);
+      }),
+    );
+  }
+
   /** True once the response is complete or the client has disconnected. */
   get isOver(): boolean {
     return this.#request.isOver;

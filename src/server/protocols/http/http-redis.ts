@@ -24,12 +24,10 @@ import { route, type HttpRoute } from './http-route.ts';
 import { list, optional, record, text, whole, type Shape } from './http-shapes.ts';
 import { read, write, type HttpStore } from './http-store.ts';
 import { base64 } from './http-values.ts';
+import { WHOLE_BYTES_MAX } from './large-json.ts';
 import { repliesJson } from './redis-json.ts';
 
 type RedisStore = HttpStore & { readonly admission: Admission };
-
-/** The JSON of a larger reply is created only as fast as the client reads it. */
-const WHOLE_BYTES_MAX = 256 * 1_024;
 
 const binary = record({ base64 });
 
@@ -116,20 +114,15 @@ function answerRead(
   exchange: HttpExchange,
   isStale: boolean,
 ): void {
-  const { longAnswers } = store.admission;
-  const result = new RedisReads(longAnswers).run(view, request);
+  const result = new RedisReads(store.admission.longAnswers).run(view, request);
   if (result !== null) {
     if (result.scripts === null || isStale) return answer(asText(result.encoded), exchange);
     return store.service.redis.scripts.keep(result.scripts, exchange.principal, () => {
       if (!exchange.isOver) answer(asText(result.encoded), exchange);
     });
   }
-  longAnswers.add(() => {
-    exchange.principal.guard.run(() => {
-      if (!exchange.isOver && exchange.hasCapacity(Infinity))
-        exchange.orFail(() => answerRead(store, request, view, exchange, isStale));
-    });
-    return false;
+  exchange.pace(() => {
+    if (exchange.hasCapacity(Infinity)) answerRead(store, request, view, exchange, isStale);
   });
 }
 

@@ -5,12 +5,9 @@ import { bufferOf } from '../../../base/buffer-of.ts';
 import { invalid } from '../../../common/errors.ts';
 import { copyOfValue } from '../../../common/long-work.ts';
 import { made, oneOf, optional, text, type Schema, type Shape } from './http-shapes.ts';
-import { LargeString, type TextPart } from './large-json.ts';
+import { LargeString, WHOLE_BYTES_MAX, type TextPart } from './large-json.ts';
 
 export type ValueStyle = 'text' | 'base64';
-
-/** A larger value is encoded while it is sent. */
-const WHOLE_BYTES_MAX = 256 * 1_024;
 
 /** Encodes a value as text or base64. A value that is not valid UTF-8 is always encoded as base64. */
 export function writtenValue(

@@ -1,6 +1,9 @@
 /** JSON whose large strings are encoded while they are sent. Such a string can be six times as large as its bytes. */
 import type { BodyPart, ChunkedText } from './http-stream.ts';
 
+/** The JSON of a larger value or reply is created only as fast as the client reads it. */
+export const WHOLE_BYTES_MAX = 256 * 1_024;
+
 /** A multiple of three, so that the Base64 of the parts of a string can be concatenated. */
 export const CHUNK_BYTES = 48 * 1_024;
 
