@@ -278,7 +278,7 @@ export function refusalOfHello(
   }
   if (judge.identity().isClone) return `the process at the address of server ${own} is a clone: see its log`;
   if (caller !== own && !knows(caller)) {
-    return `server ${own} does not know server ${caller}: add it with kvraft member add, or in the configuration`;
+    return `server ${own} does not know server ${caller}: unless it is joining now, add it with kvraft member add, or in the configuration`;
   }
   return judge.admit(hello.identity);
 }
