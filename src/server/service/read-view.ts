@@ -430,7 +430,10 @@ export class Scan {
     const page = readableRange(this.#reader?.enforcedPermissions ?? null, query, read);
     let bytes = 0;
     for (const { key, record } of page.entries) bytes += key.length + viewBytes(record);
-    activity.read(this.#principal, 'range', this.#range.start, beganMs, page.entries.length, bytes);
+    // A client continues after a key by appending a zero byte to it. That position is no key.
+    const { start } = this.#range;
+    const named = start.endsWith('\0') ? (page.entries[0]?.key ?? '') : start;
+    activity.read(this.#principal, 'range', named, beganMs, page.entries.length, bytes);
     return page;
   }
 

@@ -335,6 +335,15 @@ test('a scan stays within its range, and a partial one within the current permis
   assert.deepEqual(keys(), ['config/1']);
 });
 
+test('the load names a scan after its prefix, and a continued one after a key that it has read', () => {
+  const bench = new Bench();
+  const view = bench.view(bench.as('ada'));
+  for (const range of [rangeOf('app/'), { start: 'app/1\0', end: null }, { start: 'z\0', end: null }])
+    view.scan(range).page({ ...range, ...PAGE });
+  const { keys } = bench.service.activity.load({ seconds: 60, sort: 'rate', limit: 10 }, 16);
+  assert.deepEqual(keys.map(({ key }) => key).sort(), ['app/', 'config/1']);
+});
+
 test('a count that left out keys is not cached, even if the user can read all keys by its end', () => {
   const bench = new Bench();
   const range = rangeOf('secret/');
