@@ -2,7 +2,7 @@
 // installs, builds and runs one tier of tests (scripts/tests/tiers.mjs). Without a tier, parts of a path select among all test files.
 import { join, relative } from 'node:path';
 import { parseArgs } from 'node:util';
-import { affectedBy, changedSince } from './tests/affected.mjs';
+import { affectedBy, changedSince, outdates } from './tests/affected.mjs';
 import { record, shardsOf } from './tests/durations.mjs';
 import { cleanCommit, Journal } from './tests/journal.mjs';
 import { estimateOf, runJobs, summarize } from './tests/run.mjs';
@@ -67,14 +67,18 @@ else if (values.list) {
 } else {
   const journal = isReleaseCheck ? new Journal(root, commit) : undefined;
   if (values.restart) journal?.clear();
+  journal?.inherit(jobs, outdates);
   const { results } = await runJobs(jobs, { allowsSkips, journal, isVerbose: words.length > 0 });
   // The journal requires an unchanged checkout until the last job has ended.
   if (values.record) for (const pass of wanted) record(pass, jobsOf(pass, testFiles()), results);
   if (!summarize(results)) process.exitCode = 1;
-  if (journal !== undefined) printTime(journal);
+  if (journal !== undefined) printJournal(journal, results);
 }
 
-function printTime({ seconds, directory }) {
+function printJournal({ commit: own, seconds, directory }, results) {
+  for (const [earlier, { length }] of Map.groupBy(results, (result) => result.commit ?? own))
+    if (earlier !== own)
+      console.log(`${length} results are from ${earlier}. Only other tests have changed since.`);
   console.log(`The run took ${(seconds / 60).toFixed(1)} minutes. Its budget is ${FULL_MINUTES_MAX}.`);
   console.log(`The results are in ${relative(root, directory)}. To discard them, add --restart.`);
 }

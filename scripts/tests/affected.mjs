@@ -76,3 +76,7 @@ export const affectedBy = (changes, tests) =>
     const closure = closureOf(test);
     return changes.some((change) => affects(change, test, closure));
   });
+
+/** Whether a job's result in the release check is outdated. The selection above is a heuristic, so any change but one of a test file outdates all. */
+export const outdates = ({ files }, changes) =>
+  changes.some((change) => !change.endsWith('.test.ts')) || affectedBy(changes, files).length > 0;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -22,9 +22,13 @@ function project(bodies: Record<string, string>) {
     execFileSync('git', ['-c', 'user.name=test', '-c', 'user.email=test@example.com', ...args], {
       cwd: repository,
     });
-  const commit = () => git('commit', '-q', '--allow-empty', '-m', 'change');
+  const commit = (file = 'README.md') => {
+    appendFileSync(join(repository, file), 'change');
+    git('add', '.');
+    git('commit', '-q', '-m', 'change');
+  };
+  for (const name of Object.keys(bodies)) writeFileSync(join(repository, `${name}.slow`), '');
   git('init', '-q');
-  git('add', '.');
   commit();
   const files = Object.entries(bodies).map(([name, body]) => {
     const file = join(directory, `${name}.slow.test.js`);
@@ -39,7 +43,9 @@ function project(bodies: Record<string, string>) {
       import { jobsOf } from '${script('tiers.mjs')}';
       import { cleanCommit, Journal } from '${script('journal.mjs')}';
       const pass = { name: 'sample', needs: () => ({ cores: Infinity, disk: 0 }), includes: () => true, ...${JSON.stringify(pass)} };
-      const { results } = await runJobs(jobsOf(pass, ${JSON.stringify(files)}), { journal: new Journal('.', cleanCommit('.')) });
+      const [jobs, journal] = [jobsOf(pass, ${JSON.stringify(files)}), new Journal('.', cleanCommit('.'))];
+      journal.inherit(jobs, ({ name }, changes) => changes.some((change) => name.endsWith('/' + change)));
+      const { results } = await runJobs(jobs, { journal });
       process.exitCode = summarize(results) ? 0 : 1;`;
     const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
     const runner = spawn(process.execPath, ['--input-type=module', '-e', program], { cwd: repository, env });
@@ -87,7 +93,7 @@ describe(
       assert.ok(isCleanedUp(read('leaked')));
     });
 
-    test('a killed run cleans up and resumes, and a failure stands until the next commit', async () => {
+    test('a killed run cleans up and resumes, and a failure stands until a change affects it', async () => {
       const { start, read, commit } = project({
         a: '',
         b: `if (!fs.existsSync('leaked')) throw new Error('by chance');`,
@@ -101,9 +107,16 @@ describe(
       assert.equal(resumed.code, 1);
       assert.match(resumed.output, /^2 passed, 1 failed/m);
       assert.equal(read('runs'), 'a b c c ');
+      commit('a.slow');
+      assert.equal((await start().ended).code, 1);
+      assert.equal(read('runs'), 'a b c c a ');
+      commit('b.slow');
       commit();
+      assert.match((await start().ended).output, /^3 passed, 0 failed/m);
+      assert.equal(read('runs'), 'a b c c a b ');
+      commit('added');
       assert.equal((await start().ended).code, 0);
-      assert.equal(read('runs'), 'a b c c a b c ');
+      assert.equal(read('runs'), 'a b c c a b a b c ');
     });
 
     const failures: [string, string, object, RegExp][] = [

@@ -11,7 +11,7 @@ type Pass = { name: string; includes: (file: string) => boolean; env?: object; n
 
 const script = (name: string) => import(pathToFileURL(join(root, 'scripts', 'tests', name)).href);
 const { jobsOf, NAMED_FILES, soakPasses, testFiles, tiers } = await script('tiers.mjs');
-const { affectedBy, AREAS } = await script('affected.mjs');
+const { affectedBy, AREAS, outdates } = await script('affected.mjs');
 const { longestFirst, shardsOf } = await script('durations.mjs');
 const { runQueue } = await script('queue.mjs');
 const passes: Pass[] = tiers.full.passes;
@@ -105,6 +105,21 @@ test("the image's Node.js runs the gate with default settings", () => {
       onImage.some(({ includes }) => includes(file)),
       file,
     );
+});
+
+test('the release check keeps a result only if nothing but other tests has changed', () => {
+  const job = { files: ['dist/test/process/cluster/crashes.slow.test.js'] };
+  const other = 'test/browser/console.slow.test.ts';
+  assert.equal(outdates(job, [other, 'src/storage/wal/crash.slow.test.ts']), false);
+  for (const change of [
+    'test/process/cluster/crashes.slow.test.ts',
+    'test/support/slow-values.ts',
+    'test/third-party/platforms/package-lock.json',
+    'src/web/console/new.tsx',
+    'docs/tutorial.md',
+    'deploy/Dockerfile',
+  ])
+    assert.equal(outdates(job, [other, change]), true, change);
 });
 
 test('a change selects the tests that import it, run it or read it', () => {
